@@ -74,6 +74,9 @@ impl Level {
     /// The level from which every program keeps the indexed values of an entity right, so that the indexes can be checked once.
     pub(crate) const CHECKED_INDEXES: u16 = 3;
 
+    /// The level from which an entity may be left out of a new index. Release 0.1.2 would take that index for whole.
+    pub(crate) const PARTIAL_INDEXES: u16 = 3;
+
     /// The level from which only a map with `push` stores its highest key. Release 0.1.2 would find no entry in the others.
     pub(crate) const MAPS_WITHOUT_HIGHEST: u16 = 3;
 
@@ -84,6 +87,10 @@ impl Level {
     /// The level from which a repair may depend on stored values, and may remove entries.
     #[cfg_attr(not(feature = "export"), allow(dead_code))]
     pub(crate) const AMENDMENTS: u16 = 3;
+
+    /// One scan reads the states of many entities.
+    #[cfg(feature = "export")]
+    pub(crate) const STATE_SCANS: u16 = 3;
 
     /// The level from which the guard and the row of a key may have a scope.
     pub(crate) const KEY_SCOPES: u16 = 3;
@@ -111,6 +118,10 @@ impl Level {
 
     /// From this level on, the meta group has the pauses, and the builds that may lead.
     pub(crate) const CONTROLS: u16 = 3;
+
+    /// The level from which a `back_to` may include a version that lacks variants, and an index keeps its id when its enum gains some.
+    /// Release 0.1.2 would not look for these variants.
+    pub(crate) const VARIANTS: u16 = 3;
 
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {

@@ -265,7 +265,8 @@ impl Recorder<'_> {
         mut limits: RecordLimits,
         stores: Stores,
     ) -> Result<Option<Vec<u8>>, Unrecorded> {
-        let is_new = !self.records.has_state() || !self.records.state.is_stored();
+        let has_state = self.records.has_state();
+        let is_new = !has_state || !self.records.state.is_stored();
         let Records { state, data: Some(data), .. } = self.records else { return Ok(None) };
         let instance = &mut *self.instance;
         // The entries that `new` or a default has put into a map do not make a change.
@@ -279,7 +280,7 @@ impl Recorder<'_> {
                 data.prepare(values, &mut |visit| instance.maps(visit), state.layout().version, self.host.level());
             prepared.map_err(Unrecorded::from)
         })?;
-        data.admit(&mut prepared, instance.ledger())?;
+        data.admit(&mut prepared, has_state, instance.ledger())?;
         // The entries have a limit of their own, so that a full state can move into a map.
         limits.snapshot = limits.snapshot.saturating_sub(prepared.bytes());
         if stores == Stores::Rewritten {

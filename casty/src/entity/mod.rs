@@ -50,7 +50,7 @@ pub use api::look_up::{Entry, LookUp, ReplyLookUp};
 pub use api::runs::{ListedRun, OutcomeError, Runs};
 pub use api::stuck::{Stuck, StuckKind};
 pub use api::subscribe::Subscription;
-pub(crate) use builds::Build;
+pub(crate) use builds::{Build, LeftOut, quoted};
 pub(crate) use crowding::Crowding;
 pub(crate) use doubts::{check_flows, warn_of_types};
 pub(crate) use entities::RouterRoutes;

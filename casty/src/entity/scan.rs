@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use super::builds::Build;
+use super::builds::{Build, quoted};
 use super::protocol::Outcome;
 use super::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RowName, RunCounts, SeenRun, SharedState,
@@ -16,7 +16,7 @@ use super::table::{RunFilter, RunPage, RunProgress, RunView};
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
 use crate::base::{BoxError, Direction, EntityId, GroupId, SessionId, Span, label, line};
-use crate::codec::{decode, encode, tag};
+use crate::codec::{DecodeError, decode, encode_transient, tag};
 use crate::ledger::{Number, RunKey, StoredMessage, millis};
 
 /// The tag of a scan.
@@ -65,6 +65,10 @@ pub(crate) enum Wanted {
     Run(EntityId, String),
     /// The numbers of ended runs in a span of the table. Only nodes may ask for this.
     OutcomeCounts(Span),
+    /// The entries of an index, even if entities are left out of it.
+    PartialIndex(IndexRange),
+    /// The states of these entities, as far as they are small. Only nodes may ask for this.
+    States(Vec<EntityId>),
 }
 
 /// The reply to a scan.
@@ -93,6 +97,10 @@ pub(crate) enum Found {
     Progress(RunProgress),
     RunList(RunPage),
     Run(Option<RunView>),
+    /// Entries, and the first entities that are left out of the index.
+    PartialIndex(IndexPage, Vec<EntityId>),
+    /// The states of the first entities, without their reminders.
+    States(Vec<Option<Committed>>),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -108,8 +116,9 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 pub(super) fn reveals_state(query: &[u8]) -> bool {
     decode(query).is_ok_and(|Query { wanted, .. }| match wanted {
         Wanted::Exists(_) | Wanted::Ids(_) | Wanted::Stuck | Wanted::StuckCount | Wanted::Index(_) => false,
-        Wanted::Progress(..) | Wanted::RunList(..) => false,
+        Wanted::Progress(..) | Wanted::RunList(..) | Wanted::PartialIndex(_) => false,
         Wanted::Entity(_)
+        | Wanted::States(_)
         | Wanted::MapEnds(_)
         | Wanted::Runs(_)
         | Wanted::Run(..)
@@ -121,18 +130,18 @@ pub(super) fn reveals_state(query: &[u8]) -> bool {
     })
 }
 
-/// Returns whether an encoded [`Query`] takes less time than a change of the thread, if its rows are in memory.
-pub(super) fn is_small(query: &[u8]) -> bool {
+/// Returns whether a query takes less time than a change of the thread, if its rows are in memory.
+pub(super) fn is_small(query: &Query) -> bool {
     /// A first page has no more entries.
     const SMALL_PAGE: usize = 256;
-    match decode(query) {
-        Ok(Query { wanted: Wanted::Index(range), .. }) => range.limit <= SMALL_PAGE,
-        Ok(Query { wanted: Wanted::Progress(..), .. }) => true,
-        Ok(_) | Err(_) => false,
+    match &query.wanted {
+        Wanted::Index(range) | Wanted::PartialIndex(range) => range.limit <= SMALL_PAGE,
+        Wanted::Progress(..) => true,
+        _ => false,
     }
 }
 
-/// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
+/// Answers a query from the committed rows. This may take milliseconds.
 ///
 /// The answer also has the [end](SharedState::end) of the table, because the caller may not know that the group has split.
 pub(super) fn answer(
@@ -140,12 +149,12 @@ pub(super) fn answer(
     table: &SharedState,
     types: &EntityTypes,
     entity_type: u32,
-    query: &[u8],
+    query: Result<Query, DecodeError>,
     now: SystemTime,
 ) -> Outcome {
     let found = find(group, table, types, entity_type, query, now)
         .unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
-    encode(&(found, table.end())).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
+    encode_transient(&(found, table.end())).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
 }
 
 fn find(
@@ -153,10 +162,13 @@ fn find(
     table: &SharedState,
     types: &EntityTypes,
     entity_type: u32,
-    query: &[u8],
+    query: Result<Query, DecodeError>,
     now: SystemTime,
 ) -> Result<Found, BoxError> {
-    let Query { shards, wanted } = decode(query)?;
+    let Query { shards, mut wanted } = query?;
+    if let Wanted::Index(range) | Wanted::PartialIndex(range) = &mut wanted {
+        range.index = types.index_id(entity_type, range.index);
+    }
     if types.shards(entity_type) != Some(shards) || types.is_external(entity_type) {
         let declared =
             types.name(entity_type).and_then(|name| types.named(&name)).ok_or("the entity type is unknown")?;
@@ -176,6 +188,7 @@ fn find(
         Wanted::Stuck => Found::Stuck(table.stuck(entity_type, millis(now))?),
         Wanted::StuckCount => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
         Wanted::Entity(id) => Found::Entity(table.look(entity_type, &id)?),
+        Wanted::States(ids) => Found::States(table.small_states(entity_type, &ids)),
         Wanted::MapEnds(id) => Found::MapEnds(table.map_ends(entity_type, &id)?),
         Wanted::Runs(id) => Found::Runs(table.runs(entity_type, &id)?),
         Wanted::Progress(id, run) => Found::Progress(table.run_progress(entity_type, id, run)?),
@@ -198,17 +211,24 @@ fn find(
             let (counts, rest) = table.count_outcomes(entity_type, span, millis(now))?;
             Found::RunCounts(counts, rest)
         }
-        Wanted::Index(range) => match table.look_up(entity_type, &range)? {
-            Some(page) => Found::Index(page),
+        Wanted::PartialIndex(range) => match table.look_up(entity_type, range)? {
+            Some((page, left_out)) => Found::PartialIndex(page, left_out),
+            None => Found::Building(types.builds().get(group, entity_type)),
+        },
+        Wanted::Index(range @ IndexRange { index, .. }) => match table.look_up(entity_type, range)? {
+            Some((page, left_out)) if left_out.is_empty() => Found::Index(page),
+            // A client of 0.1.2 can read this answer. A later caller then asks for the partial index.
+            Some((_, left_out)) => {
+                let obstacle = Some(format!("the values of {} exceed its limits", quoted(&left_out)));
+                Found::Building(Build { done: 0, obstacle, has_failed: true })
+            }
             // The leader of a group without such entities need not know the type.
             None if table.ids(entity_type, &IdRange { prefix: String::new(), from: Vec::new(), limit: 1 })?
                 == (IdPage { ids: Vec::new(), next: None }) =>
             {
                 Found::Index(IndexPage::default())
             }
-            None if has_index(types, entity_type, range.index) => {
-                Found::Building(types.builds().get(group, entity_type))
-            }
+            None if has_index(types, entity_type, index) => Found::Building(types.builds().get(group, entity_type)),
             None => {
                 let obstacle = Some("the program of its leader does not have this index".to_owned());
                 Found::Building(Build { obstacle, ..Build::default() })
@@ -219,7 +239,9 @@ fn find(
 
 fn has_index(types: &EntityTypes, entity_type: u32, index: u64) -> bool {
     match types.get(entity_type) {
-        TypeStatus::Known { run, .. } => run.declared().indexes.iter().any(|it| it.id() == index),
+        TypeStatus::Known { run, .. } => {
+            run.declared().indexes.iter().any(|it| types.index_id(entity_type, it.id()) == index)
+        }
         TypeStatus::Missing { .. } | TypeStatus::Undeclared => false,
     }
 }

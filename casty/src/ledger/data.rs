@@ -2,7 +2,7 @@
 //!
 //! They depend on the fields of the actor, whose context has the ledger. So the cell keeps them beside the ledger.
 
-use super::indexes::{Indexes, Stored};
+use super::indexes::{Excess, Indexes, Stored};
 use super::maps::{EachMap, MapChanges, Maps};
 use super::{Ledger, OWNER_ID_BYTES_MAX, Operation, Payload, Refusal, Unsealed};
 use crate::base::Level;
@@ -26,6 +26,8 @@ pub(crate) struct Prepared {
     /// `None` if the record says nothing about the maps.
     maps: Option<MapChanges>,
     indexed: Stored,
+    /// The indexed values, if they exceed a limit. [`Data::admit`] refuses them, or sets `indexed`.
+    excess: Option<Box<Excess>>,
     /// Whether the row of indexed values is written.
     writes_indexed: bool,
 }
@@ -48,7 +50,8 @@ impl Data {
         held: Vec<u64>,
     ) -> Self {
         let maps = Maps::new(ledger, declared.maps, stored, held);
-        Self { maps, indexes: Indexes::new(declared.index_ids(layout)), next: None }
+        let ids = declared.index_ids(layout).into_iter().map(|id| ledger.group.index_id(id)).collect();
+        Self { maps, indexes: Indexes::new(ids), next: None }
     }
 
     /// Lets the maps that this thread restores read the entries of this entity.
@@ -74,13 +77,20 @@ impl Data {
         version: u32,
         level: u16,
     ) -> Result<Prepared, Unsealed> {
-        let indexed = self.indexes.row_of(values, level)?;
         let maps = self.maps.prepare(each_map, version)?;
-        Ok(Prepared { maps: Some(maps), indexed, writes_indexed: false })
+        let mut prepared = Prepared { maps: Some(maps), indexed: None, excess: None, writes_indexed: false };
+        match self.indexes.row_of(values, level) {
+            Ok(row) => prepared.indexed = row,
+            Err(excess) => prepared.excess = Some(excess),
+        }
+        Ok(prepared)
     }
 
     /// Fails unless the table can take prepared effects. Notes whether they change the indexed values.
-    pub(crate) fn admit(&mut self, prepared: &mut Prepared, ledger: &Ledger) -> Result<(), Refusal> {
+    pub(crate) fn admit(&mut self, prepared: &mut Prepared, has_state: bool, ledger: &Ledger) -> Result<(), Refusal> {
+        if let Some(excess) = prepared.excess.take() {
+            prepared.indexed = self.indexes.row_without(*excess, has_state, ledger)?;
+        }
         let bytes = prepared.bytes();
         if bytes > 0 {
             Refusal::check_size(Payload::MapChanges, bytes, EFFECT_BYTES_MAX)?;
@@ -112,13 +122,14 @@ impl Data {
     /// Has the next record drop all maps and indexed values, because it deletes the entity.
     pub(crate) fn delete(&mut self, ledger: &Ledger) -> Result<(), Refusal> {
         let writes_indexed = self.indexes.differs(&None, ledger)?;
-        self.next = Some(Prepared { maps: Some(self.maps.prepare_deletion()), indexed: None, writes_indexed });
+        self.next =
+            Some(Prepared { maps: Some(self.maps.prepare_deletion()), indexed: None, excess: None, writes_indexed });
         Ok(())
     }
 
     /// Has the next record remove the indexed values, whether the entity has any or not.
     pub(crate) fn remove_indexed_values(&mut self) {
-        self.next = Some(Prepared { maps: None, indexed: None, writes_indexed: true });
+        self.next = Some(Prepared { maps: None, indexed: None, excess: None, writes_indexed: true });
     }
 
     /// Adds the operations of the next record.

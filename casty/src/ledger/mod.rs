@@ -52,7 +52,7 @@ pub(crate) use self::guard::{
     Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Stamp, Unreplaced, Verdict,
 };
 pub(crate) use self::guard::{CANCEL, FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
-pub(crate) use self::indexes::Indexed;
+pub(crate) use self::indexes::{Indexed, LEFT_OUT};
 pub use self::invocation::InvocationId;
 pub(crate) use self::keys::KeyGuard;
 #[cfg(feature = "export")]
@@ -119,7 +119,7 @@ struct Draft {
 
 /// The request with a guard for which the next record is made.
 enum Trigger {
-    Key(InvocationId, KeyGuard),
+    Key(KeyGuard),
     Firing(Box<Firing>),
     Post(Consumed, Option<Box<Called>>),
     /// A post whose handler begins a run. This step waits for its outcome.
@@ -221,7 +221,7 @@ impl Ledger {
             // A post that starts the entity is the trigger of `on_start` only for its posts.
             Some(Trigger::Post(consumed, _)) if !self.is_starting => consumed.id,
             Some(Trigger::Child(consumed, _)) => consumed.id,
-            Some(Trigger::Key(id, _)) => *id,
+            Some(Trigger::Key(guard)) => self.id_of(&[b"key", guard.key.as_bytes(), &guard.fingerprint.to_le_bytes()]),
             Some(Trigger::Firing(firing)) => firing.id,
             Some(Trigger::Flow(firing)) => firing.step_id,
             Some(Trigger::Post(..) | Trigger::Answer(_)) | None => {

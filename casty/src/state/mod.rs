@@ -8,6 +8,7 @@
 //! snapshot. These events have the version of the snapshot.
 
 mod by_hand;
+mod common_keys;
 pub(crate) mod declared;
 mod emitted;
 mod error;
@@ -17,6 +18,8 @@ pub(crate) mod index;
 #[cfg(feature = "export")]
 pub(crate) mod json;
 mod kept;
+mod kept_indexes;
+mod key_type;
 mod layout;
 pub(crate) mod map;
 mod old;
@@ -27,6 +30,7 @@ mod shape;
 mod shown;
 pub(crate) mod sort_key;
 mod value;
+mod variants;
 pub(crate) mod visit;
 
 use bytes::Bytes;
@@ -37,6 +41,7 @@ pub(crate) use emitted::{Emitted, EmittedEvents};
 pub use error::StateError;
 pub use events::EventSourced;
 pub(crate) use kept::{KeptFields, narrow};
+pub(crate) use kept_indexes::kept_indexes;
 pub use layout::{FieldOf, Layout};
 pub use old::OldState;
 pub use persistent::Persistent;
@@ -47,6 +52,7 @@ pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub use shown::{ShowFields, hidden};
 pub(crate) use shown::{masked, show};
 pub(crate) use value::Value;
+pub(crate) use variants::{Gained, Need, ReadPage, Variants, page_of};
 #[cfg(feature = "export")]
 pub(crate) use {old::Form, old::OldField, value::VALUE_PARTS_MAX};
 

@@ -10,6 +10,8 @@ mod exactness;
 mod hooks;
 mod imports;
 mod indexes;
+mod keys;
+mod left_out;
 mod library;
 mod maps;
 mod repairs;

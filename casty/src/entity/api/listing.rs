@@ -16,9 +16,9 @@ use tokio::time::{Instant, sleep};
 use super::handle::EntityPath;
 use crate::actor::{AskError, AskFailure};
 use crate::base::{BUCKETS, Direction, EntityId, GroupId, label};
-use crate::codec::tag;
+use crate::codec::{encode_transient, tag};
 use crate::entity::Router;
-use crate::entity::builds::Build;
+use crate::entity::builds::{Build, quoted};
 use crate::entity::scan::{Found, Query, SCAN, Wanted, shard_for};
 use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange, RunPage};
 use crate::ledger::Refusal;
@@ -73,13 +73,27 @@ pub enum ScanError {
         /// Why the group does not get on, if it waits or an entity has failed.
         obstacle: Option<String>,
     },
-    /// An entry of an index is no value of its type.
-    #[error("cannot decode a value in the index `{index}` of `{}`: its type has changed; give the index a new name", label(.entity_type))]
+    /// An entry of an index is no value of its type, for example because a newer program has stored a new variant.
+    #[error("cannot decode a value in the index `{index}` of `{}`: its type has changed; if it has a new variant, deploy the program with that variant, or else give the index a new name", label(.entity_type))]
     Unreadable {
         /// The name of the entity type.
         entity_type: String,
         /// The name of the index.
         index: &'static str,
+    },
+    /// Entities are [left out](crate::guide::data#entities-that-exceed-the-limits-of-a-new-index) of an index, because their stored values
+    /// exceed its limits.
+    #[error(
+        "cannot use an index of `{}`: it lacks {}, whose values are too long or too many; change these values, or search without such entities with `partial()`",
+        label(.entity_type),
+        quoted(.ids)
+    )]
+    #[non_exhaustive]
+    Incomplete {
+        /// The name of the entity type.
+        entity_type: String,
+        /// Up to ten such entities of one group. There may be more.
+        ids: Vec<EntityId>,
     },
 }
 
@@ -133,6 +147,8 @@ pub(in crate::entity) struct Scanner {
     pub(in crate::entity) is_urgent: bool,
     /// If set, a listing needs only the group of this entity.
     pub(super) only: Option<EntityId>,
+    /// Whether a look-up accepts an index that entities are left out of.
+    pub(super) is_partial: bool,
 }
 
 /// The buckets from the first one of a group up to `end`. The group may have given some of them to children.
@@ -140,6 +156,12 @@ pub(in crate::entity) struct Scanner {
 pub(in crate::entity) struct Part {
     pub(in crate::entity) group: GroupId,
     end: u8,
+}
+
+/// A scan with its encoding, which all groups share.
+struct Question {
+    wanted: Wanted,
+    body: Vec<u8>,
 }
 
 /// The keys of one group that the caller has not taken yet.
@@ -165,7 +187,7 @@ struct Merge {
 
 impl Merge {
     async fn begin(of: Scanner, first: Wanted, direction: Direction) -> Result<Self, ScanError> {
-        let sources = of.all_pages(of.parts().into_iter().map(|part| (part, first.clone())).collect()).await?;
+        let sources = of.all_pages(of.for_all_parts(first)).await?;
         Ok(Self { of, direction, firsts: BTreeSet::new(), behind: (0..sources.len()).collect(), sources })
     }
 
@@ -176,7 +198,7 @@ impl Merge {
                 self.firsts.insert((key, number));
             } else if let Some(next) = source.next.take() {
                 // There are several pages if the group has split meanwhile.
-                let mut pages = self.of.clone().pages(source.part, next).boxed().await?.into_iter();
+                let mut pages = self.of.pages(source.part, self.of.question(next)).boxed().await?.into_iter();
                 pages.next().into_iter().for_each(|first| *source = first);
                 let known = self.sources.len();
                 self.sources.extend(pages);
@@ -192,7 +214,7 @@ impl Merge {
 
 impl Scanner {
     pub(in crate::entity) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
-        Self { router, name, shards, is_urgent: false, only: None }
+        Self { router, name, shards, is_urgent: false, only: None, is_partial: false }
     }
 
     pub(in crate::entity) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
@@ -225,33 +247,49 @@ impl Scanner {
 
     /// Counts the entries in a range of an index, until there are `enough`.
     pub(in crate::entity) async fn count(self, range: IndexRange, enough: usize) -> Result<usize, ScanError> {
-        let mut open: Vec<_> = self.parts().into_iter().map(|part| (part, Wanted::Index(range.clone()))).collect();
+        let mut open = self.for_all_parts(Wanted::Index(range));
         let mut count = 0;
         while !open.is_empty() && count < enough {
             let sources = self.all_pages(open).await?;
             count += sources.iter().map(|source| source.count).sum::<usize>();
-            open = sources.into_iter().filter_map(|source| Some((source.part, source.next?))).collect();
+            open = sources.into_iter().filter_map(|source| Some((source.part, self.question(source.next?)))).collect();
         }
         Ok(count.min(enough))
     }
 
+    fn question(&self, wanted: Wanted) -> Arc<Question> {
+        let query = Query { shards: self.shards, wanted };
+        // A query has only numbers and texts.
+        Arc::new(Question { body: encode_transient(&query).unwrap_or_default(), wanted: query.wanted })
+    }
+
+    fn for_all_parts(&self, wanted: Wanted) -> Vec<(Part, Arc<Question>)> {
+        let question = self.question(wanted);
+        self.parts().into_iter().map(|part| (part, question.clone())).collect()
+    }
+
     /// Asks each part for a page, several at a time.
-    fn all_pages(&self, wanted: Vec<(Part, Wanted)>) -> BoxFuture<'static, Result<Vec<Source>, ScanError>> {
-        let pages: Vec<_> = wanted.into_iter().map(|(part, wanted)| self.clone().pages(part, wanted).boxed()).collect();
-        stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_concat().boxed()
+    fn all_pages(&self, questions: Vec<(Part, Arc<Question>)>) -> BoxFuture<'_, Result<Vec<Source>, ScanError>> {
+        let pages = stream::iter(questions).map(|(part, question)| self.pages(part, question));
+        pages.buffer_unordered(GROUPS_AT_ONCE).try_concat().boxed()
     }
 
     /// Returns a page of each group that has buckets of a part.
-    async fn pages(self, part: Part, wanted: Wanted) -> Result<Vec<Source>, ScanError> {
+    async fn pages(&self, part: Part, question: Arc<Question>) -> Result<Vec<Source>, ScanError> {
         let began = Instant::now();
-        let mut answers = self.ask_all(part, wanted.clone()).await;
-        while answers.iter().any(|(_, found)| matches!(found, Found::Building(_)))
-            && began.elapsed() < BUILDING_WAIT_MAX
-        {
+        let mut answers = self.ask_part(part, &question).await;
+        while answers.iter().any(|(_, found)| matches!(found, Found::Building(_))) {
+            if let Some(pages) = self.partial_pages(part, &question.wanted, &answers).boxed().await? {
+                answers = pages;
+                break;
+            }
+            if began.elapsed() >= BUILDING_WAIT_MAX {
+                break;
+            }
             sleep(BUILDING_PERIOD).await;
-            answers = self.ask_all(part, wanted.clone()).await;
+            answers = self.ask_part(part, &question).await;
         }
-        let source = |(part, found): (Part, Found)| match (found, &wanted) {
+        let source = |(part, found): (Part, Found)| match (found, &question.wanted) {
             (Found::Ids(IdPage { ids, next }), Wanted::Ids(IdRange { prefix, .. })) => {
                 let next =
                     next.map(|from| Wanted::Ids(IdRange { prefix: prefix.clone(), from, limit: u32::MAX as usize }));
@@ -304,13 +342,19 @@ impl Scanner {
     }
 
     /// Asks the group of a part, and the groups that have been split off it.
-    pub(in crate::entity) async fn ask_all(&self, Part { group, end }: Part, wanted: Wanted) -> Vec<(Part, Found)> {
-        let (entity_type, mut answers, mut next) = (tag(&self.name), Vec::new(), Some(group));
+    pub(in crate::entity) async fn ask_all(&self, part: Part, wanted: Wanted) -> Vec<(Part, Found)> {
+        self.ask_part(part, &self.question(wanted)).await
+    }
+
+    async fn ask_part(&self, Part { group, end }: Part, question: &Question) -> Vec<(Part, Found)> {
+        let entity_type = tag(&self.name);
+        let mut answers = Vec::with_capacity(1);
+        let mut next = Some(group);
         while let Some(group) = next {
             let family = group.family();
             let id = self.router.scan_routes.id_in(entity_type, group.first());
             let path = EntityPath::of(self.router.clone(), family, entity_type, shard_for(family), id);
-            let (found, covered) = self.ask(&path, wanted.clone()).await;
+            let (found, covered) = self.ask(&path, question).await;
             next = group.at(covered).filter(|_| group.first() < covered && covered < end);
             answers.push((Part { group, end: covered.min(end) }, found));
         }
@@ -319,7 +363,13 @@ impl Scanner {
 
     /// Asks the group of an entity.
     pub(in crate::entity) async fn ask_about(&self, id: &EntityId, wanted: Wanted) -> Found {
-        self.ask(&self.path(id).of_region(), wanted).await.0
+        self.ask(&self.path(id).of_region(), &self.question(wanted)).await.0
+    }
+
+    /// Asks the group of an entity. Also returns the bucket after the last one that the answer covers.
+    #[cfg(feature = "export")]
+    pub(in crate::entity) async fn ask_from(&self, id: &EntityId, wanted: Wanted) -> (Found, u8) {
+        self.ask(&self.path(id).of_region(), &self.question(wanted)).await
     }
 
     pub(in crate::entity) fn path(&self, id: &EntityId) -> EntityPath {
@@ -329,8 +379,8 @@ impl Scanner {
     }
 
     /// Returns the answer of a group, and the bucket after the last one that it covers.
-    async fn ask(&self, path: &EntityPath, wanted: Wanted) -> (Found, u8) {
-        let why = match path.order(SCAN, &Query { shards: self.shards, wanted }).await {
+    async fn ask(&self, path: &EntityPath, question: &Question) -> (Found, u8) {
+        let why = match path.encoded_order(SCAN, question.body.clone()).await {
             Ok(answer) => return answer,
             // A node of 0.1.0 takes the shard of a scan for a sign that the type has changed.
             Err(AskFailure::Unavailable { reason })

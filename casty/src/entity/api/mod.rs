@@ -8,6 +8,7 @@ pub(super) mod handle;
 pub(super) mod keyed;
 pub(super) mod listing;
 pub(super) mod look_up;
+mod partial;
 mod post;
 pub(super) mod runs;
 pub(super) mod stuck;

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
+use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
@@ -19,11 +20,11 @@ use super::turn::FAILURE_DELAY_MAX;
 use crate::actor::{AskError, AskFailure};
 use crate::base::{EntityId, Level, label, line};
 use crate::entity::api::handle::EntityPath;
-use crate::entity::builds::Build;
+use crate::entity::builds::{Build, LeftOut};
 use crate::entity::table::{IdRange, Step};
 use crate::entity::types::TypeStatus;
 use crate::ledger::REWRITE;
-use crate::state::Declared;
+use crate::state::{Declared, IndexOf};
 
 /// How many entities a pass stores again at a time.
 const REWRITES_MAX: usize = 32;
@@ -34,6 +35,9 @@ const WAIT_PERIOD: Duration = Duration::from_millis(250);
 /// The delay after a pass in which an entity has failed. It doubles with each further one.
 const PASS_DELAY_MIN: Duration = Duration::from_secs(1);
 
+/// How often a group looks whether the entities that are left out of an index have been repaired.
+const LEFT_OUT_PERIOD: Duration = Duration::from_secs(2);
+
 /// An entity type whose state is in the table.
 struct StoredType {
     tag: u32,
@@ -41,6 +45,7 @@ struct StoredType {
     shards: u32,
     version: u32,
     indexes: Vec<u64>,
+    declared: &'static [IndexOf],
 }
 
 /// Why a pass has not completed its indexes.
@@ -55,10 +60,46 @@ pub(super) struct Passes(pub(super) RunnerParts);
 impl Passes {
     /// Looks after the indexes of each type that this program runs, until the region closes.
     pub(super) async fn run(self) {
-        tokio::join!(self.complete_all(), self.clear_former_indexes());
+        let built = Notify::new();
+        tokio::join!(self.complete_all(&built), self.clear_former_indexes(), self.report_left_out(&built));
     }
 
-    async fn complete_all(&self) {
+    /// Tells the monitor which entities are left out of indexes. The monitor reads no table itself, because a disk may hang.
+    async fn report_left_out(&self, built: &Notify) {
+        let mut learned = self.0.types.learned();
+        loop {
+            learned.mark_unchanged();
+            let mut looks_again = true;
+            if let Ok(left_out) = self.left_out().await {
+                // Only a build leaves out further entities.
+                looks_again = !left_out.0.is_empty();
+                self.0.types.builds().set_left_out(self.0.group.id(), left_out);
+            }
+            tokio::select! {
+                biased;
+                changed = learned.changed() => if changed.is_err() { return },
+                () = built.notified() => {}
+                () = sleep(self.0.router.env().idle_period(LEFT_OUT_PERIOD)), if looks_again => {}
+            }
+        }
+    }
+
+    async fn left_out(&self) -> Result<LeftOut, String> {
+        let mut left_out = LeftOut::default();
+        let types: Vec<_> = self.stored_types().collect();
+        for StoredType { tag, name, indexes, declared, .. } in types {
+            for (index, id) in declared.iter().zip(indexes) {
+                let table = self.0.table.clone();
+                let ids = self.list(move || table.left_out(tag, id)).await?;
+                if !ids.is_empty() {
+                    left_out.0.entry((name.clone(), index.name.to_owned())).or_default().extend(ids);
+                }
+            }
+        }
+        Ok(left_out)
+    }
+
+    async fn complete_all(&self, built: &Notify) {
         let mut learned = self.0.types.learned();
         let mut building = BTreeSet::new();
         let mut builds = FuturesUnordered::new();
@@ -72,6 +113,7 @@ impl Passes {
                 biased;
                 Some(tag) = builds.next() => {
                     building.remove(&tag);
+                    built.notify_one();
                 }
                 changed = learned.changed() => if changed.is_err() { return },
             }
@@ -115,11 +157,19 @@ impl Passes {
     fn stored_types(&self) -> impl Iterator<Item = StoredType> {
         let of = |(tag, name, shards)| {
             let TypeStatus::Known { run, store: None, .. } = self.0.types.get(tag) else { return None };
-            let mut indexes = run.declared().index_ids(run.layout()?);
+            let ids = run.declared().index_ids(run.layout()?);
+            let mut indexes: Vec<_> = ids.into_iter().map(|id| self.0.types.index_id(tag, id)).collect();
             if !indexes.is_empty() {
                 indexes.extend(Declared::index_id_of_level(self.0.types.level().load(Ordering::Relaxed)));
             }
-            Some(StoredType { tag, name, shards, version: run.layout()?.version, indexes })
+            Some(StoredType {
+                tag,
+                name,
+                shards,
+                version: run.layout()?.version,
+                indexes,
+                declared: run.declared().indexes,
+            })
         };
         self.0.types.all_shards().into_iter().filter_map(of)
     }

@@ -18,12 +18,15 @@ use super::record::{Record, Step};
 use super::{EntityRow, GroupState, RowName, SharedState, rows_prefix};
 use crate::base::{Direction, EntityId, Span};
 use crate::codec::fields::{DELETE, is_whole};
-use crate::ledger::{Indexed, Space, unpack};
-use crate::state::SortKey;
+use crate::ledger::{Indexed, LEFT_OUT, Space, unpack};
+use crate::state::{SortKey, key_of};
 use crate::storage::{Change, ORDERED};
 
 /// The most entries that one scan of an index reads, including removed ones and those of another group.
 const INDEX_PAGE_ROWS_MAX: usize = 4_096;
+
+/// The most entities that an error or a finding names as left out of an index.
+pub(crate) const LEFT_OUT_NAMED_MAX: usize = 10;
 
 /// For each entity type, the indexes in which a group has all its entities. It stays true for both halves of a split.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,14 +182,37 @@ impl SharedState {
         Ok((deleted, next))
     }
 
-    /// Returns the first entries of a range, or `None` if the index lacks entities. This may take milliseconds.
-    pub(crate) fn look_up(&self, entity_type: u32, range: &IndexRange) -> io::Result<Option<IndexPage>> {
+    /// Returns the first entities that are left out of an index, because they exceed its limits. This may read a disk.
+    pub(crate) fn left_out(&self, entity_type: u32, index: u64) -> io::Result<Vec<EntityId>> {
+        let prefix = entry_key(entity_type, LEFT_OUT, &index.to_be_bytes(), &[]);
+        let mut ids = Vec::new();
+        let mut rest = Some(Span::prefixed(prefix.clone()));
+        while ids.len() < LEFT_OUT_NAMED_MAX
+            && let Some(span) = rest
+        {
+            let page = self.named_rows(&prefix, span, Direction::Up, LEFT_OUT_NAMED_MAX)?;
+            ids.extend(page.rows.iter().filter_map(|(name, _)| key_of::<EntityId>(name)));
+            rest = page.rest;
+        }
+        ids.truncate(LEFT_OUT_NAMED_MAX);
+        Ok(ids)
+    }
+
+    /// Returns the first entries of a range and the entities that are [left out](Self::left_out), or `None` if the index is not built.
+    /// This may take milliseconds.
+    pub(crate) fn look_up(
+        &self,
+        entity_type: u32,
+        range: IndexRange,
+    ) -> io::Result<Option<(IndexPage, Vec<EntityId>)>> {
         // With only the later check, the index could be completed behind the rows that are read first.
         if !self.is_complete(entity_type, range.index) {
             return Ok(None);
         }
+        // These are read first, so that an entity which enters the index meanwhile is named or found.
+        let left_out = self.left_out(entity_type, range.index)?;
         let prefix = index_prefix(entity_type, range.index);
-        let mut found = IndexPage { rest: Some(range.span.clone()), ..IndexPage::default() };
+        let mut found = IndexPage { rest: Some(range.span), ..IndexPage::default() };
         let mut read = 0;
         while found.count < range.limit
             && read < INDEX_PAGE_ROWS_MAX
@@ -207,6 +233,6 @@ impl SharedState {
                 found.keys.extend(page.rows.into_iter().map(|(key, _)| key));
             }
         }
-        Ok(self.is_complete(entity_type, range.index).then_some(found))
+        Ok(self.is_complete(entity_type, range.index).then_some((found, left_out)))
     }
 }

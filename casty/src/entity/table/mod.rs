@@ -25,6 +25,7 @@ mod snapshot;
 mod split;
 mod state;
 mod stuck;
+mod variants;
 mod versions;
 mod writer;
 
@@ -32,8 +33,10 @@ pub(crate) use dedup::{Kept, Recorded, SessionTable};
 pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix, type_of};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
-pub(crate) use indexes::{IndexPage, IndexRange};
+pub(crate) use indexes::{IndexPage, IndexRange, LEFT_OUT_NAMED_MAX};
 pub(crate) use look::EntryPage;
+#[cfg(feature = "export")]
+pub(crate) use look::STATES_AT_ONCE;
 pub(crate) use look::{Committed, MapEnds};
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
@@ -52,4 +55,5 @@ pub(crate) use sizes::Sizes;
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
 pub(crate) use stuck::{OF_RUN, STUCK_FAILURES, StuckCount, StuckRow};
+pub(crate) use variants::{NAMED_USERS, VariantUsers};
 pub(crate) use versions::VersionCounts;

@@ -47,7 +47,7 @@ fn take(stage: &mut Stage, event: &Event) -> Result<String, Unsealed> {
     let data = stage.data.as_mut().unwrap();
     let values = IndexValues(vec![(0..count).map(|value| vec![value]).collect()]);
     let mut prepared = data.prepare(values, &mut |_| {}, 1, Level::NEWEST)?;
-    data.admit(&mut prepared, &stage.ledger)?;
+    data.admit(&mut prepared, true, &stage.ledger)?;
     let whole = ChangeBytes::Whole(StateBytes { version: 1, fields: Fields::from([("a", &b"x"[..])]) });
     match event {
         Rewrite(_) => data.accept_rewrite(prepared),

@@ -66,7 +66,7 @@ fn play(script: &[(Event, &str)]) {
 fn record(stage: &mut Stage, map: &mut Map<u8, String>) -> Result<String, Unsealed> {
     let data = stage.data.as_mut().unwrap();
     let mut prepared = data.prepare(IndexValues::default(), &mut |visit| visit(map.raw_mut()), 1, Level::NEWEST)?;
-    data.admit(&mut prepared, &stage.ledger)?;
+    data.admit(&mut prepared, true, &stage.ledger)?;
     data.accept(prepared, Some(b"change"));
     Ok(stage.record(Fate::Stays, true))
 }

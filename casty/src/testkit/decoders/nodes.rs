@@ -261,6 +261,8 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         Wanted::RunList(filter, span()),
         Wanted::Run("alice".into(), "name".to_owned()),
         Wanted::OutcomeCounts(span()),
+        Wanted::PartialIndex(IndexRange { index: 7, span: span(), direction: Direction::Up, limit: 300, counts: true }),
+        Wanted::States(vec!["alice".into(), "bob".into()]),
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
@@ -431,14 +433,16 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
     [Found::Exists(true), Found::Ids(page)]
         .iter()
         .chain(&failures)
-        .chain([&Found::Stuck(vec![stuck]), &Found::Entity(Some(committed))])
+        .chain([&Found::Stuck(vec![stuck]), &Found::Entity(Some(committed.clone()))])
         .chain([&Found::StuckCount(StuckCount { count: 300, is_cut: true })])
         .chain([&Found::Index(IndexPage { keys: vec![b"key".to_vec()], count: 1, rest: Some(span()) })])
         .chain([&Found::Building(Build { done: 300, obstacle: Some("why".to_owned()), has_failed: true })])
         .chain([&Found::MapEnds(MapEnds::default())])
         .chain(&findings_of_flows())
         .chain(&findings_of_runs())
+        .chain([&Found::States(vec![Some(committed), None])])
         .chain(&findings_of_operators())
+        .chain([&Found::PartialIndex(IndexPage::default(), vec!["alice".into()])])
         .map(encoded)
         .collect()
 }

@@ -46,6 +46,7 @@ impl Survey<'_> {
         findings.extend(self.controls.iter().filter(|it| it.status == Ok).cloned());
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
+        findings.extend(self.left_out_findings());
         findings.extend(self.failing_calls());
         findings.extend(self.fault_findings());
         findings.extend(self.archive.iter().cloned());
@@ -280,7 +281,7 @@ impl Survey<'_> {
             let failed = self.nodes_concerned(|it| it.builds.get(name).is_some_and(|build| build.has_failed));
             if !failed.is_empty() {
                 let remedy = format!(
-                    "The log of {} names the entity that cannot be stored. Deploy a program that can migrate it.",
+                    "The log of {} names the entity that cannot be stored, and the cause. Repair the entity, or deploy a program that can store it.",
                     self.names(failed, "and")
                 );
                 return Finding {

@@ -18,6 +18,7 @@ mod findings;
 pub(crate) mod flows;
 mod health;
 mod history;
+mod left_out;
 mod look_ups;
 mod meters;
 mod mirrors;
@@ -35,6 +36,7 @@ mod survey;
 pub(crate) mod top;
 mod traffic;
 mod troubles;
+mod variants;
 pub(crate) mod view;
 pub(super) mod words;
 
@@ -60,6 +62,7 @@ use self::program::Counts;
 use self::stuck::LastListing;
 use self::top::Census;
 use self::traffic::Traffic;
+use self::variants::VariantCounts;
 use self::view::{ClusterReport, Health, Status, Stop};
 use super::archive::{Archiving, ClusterArchive};
 use super::backup::{BackupCluster, Backups, ClusterBackup};
@@ -105,6 +108,7 @@ pub(crate) struct Monitoring {
     audit_keep: Duration,
     listing: Mutex<LastListing>,
     counts: Counts,
+    variant_counts: VariantCounts,
     traffic: Mutex<Traffic>,
     charts: Mutex<Charts>,
     census: watch::Sender<Census>,
@@ -153,7 +157,9 @@ pub enum MonitorError {
 impl From<ScanError> for MonitorError {
     fn from(error: ScanError) -> Self {
         match error {
-            ScanError::InDatabase { .. } | ScanError::Unreadable { .. } => Self::Refused(error.to_string()),
+            ScanError::InDatabase { .. } | ScanError::Unreadable { .. } | ScanError::Incomplete { .. } => {
+                Self::Refused(error.to_string())
+            }
             ScanError::Unavailable { .. } | ScanError::Building { .. } => Self::Unavailable(error.to_string()),
         }
     }
@@ -193,6 +199,7 @@ impl Monitoring {
             audit_keep: config.audit_keep,
             listing: Mutex::default(),
             counts: Counts::default(),
+            variant_counts: VariantCounts::default(),
             traffic: Mutex::default(),
             charts: Mutex::default(),
             census: watch::Sender::default(),

@@ -15,6 +15,7 @@ use super::secrets::refused_by;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
+use crate::entity::LeftOut;
 use crate::entity::controls::Rank;
 use crate::ledger::Refusal;
 use crate::ledger::millis;
@@ -46,6 +47,8 @@ impl ClusterReport {
             stuck_is_cut: false,
             events: Vec::new(),
             bucket_bounds_us: Tally::bounds().collect(),
+            left_out: LeftOut::default(),
+            variant_users: BTreeMap::new(),
         }
     }
 }
@@ -80,6 +83,8 @@ impl Monitoring {
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
         report.types = types(declared, &survey.vitals);
         report.calls = survey.calls();
+        report.left_out = survey.left_out();
+        report.variant_users = survey.named_variant_users();
         report.last_backup = self.backups.last();
         report.archive = self.archiving.report();
         report.mirrors = survey.mirrors().iter().map(|(name, figures)| figures.report(name)).collect();

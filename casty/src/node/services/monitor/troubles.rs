@@ -9,9 +9,11 @@ use super::Monitoring;
 use super::faults::Faults;
 use super::query::Vitals;
 use super::survey::{Standing, Survey};
+use super::variants::NodeVariants;
 use super::view::Finding;
 use super::view::Status::{Degraded, Unavailable};
 use crate::base::{CollectTree, NodeKey};
+use crate::entity::LeftOut;
 use crate::entity::controls::Work;
 use crate::entity::ranking::Ranked;
 use crate::ledger::millis;
@@ -41,6 +43,8 @@ pub(crate) struct Troubles {
     pub(super) panicked: Vec<Ranked>,
     pub(super) faults: Box<Faults>,
     pub(super) work: Work,
+    pub(super) variants: NodeVariants,
+    pub(super) left_out: LeftOut,
 }
 
 impl Monitoring {
@@ -67,6 +71,8 @@ impl Monitoring {
             panicked,
             faults: Box::new(self.faults()),
             work: self.work(),
+            variants: self.variant_users(),
+            left_out: self.entity_types.builds().left_out(),
         }
     }
 }

@@ -51,6 +51,12 @@ pub struct ClusterReport {
     pub events: Vec<Event>,
     /// The largest duration in each bucket of a [`Histogram`], in microseconds.
     pub bucket_bounds_us: Vec<u64>,
+    /// Not every operator may see these ids.
+    #[serde(skip)]
+    pub(super) left_out: crate::entity::LeftOut,
+    /// The sentence that names the entities of each finding about new variants.
+    #[serde(skip)]
+    pub(super) variant_users: BTreeMap<String, String>,
 }
 
 /// The health of a cluster. `Display` gives the headline and the advice.
