@@ -146,6 +146,11 @@ async fn read(
         let detail = format!("cannot read the body: it did not arrive within {BODY_TIMEOUT:?}; send it again");
         Problem::new(Kind::RequestTimeout, detail)
     })??;
+    // JSON begins with an ASCII character, which has a zero byte in these encodings.
+    if matches!(json[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..]) {
+        let detail = "cannot read the body: it is in UTF-16 or UTF-32; send it in UTF-8";
+        return Err(Problem::new(Kind::UnsupportedMediaType, detail));
+    }
     if json.starts_with(BYTE_ORDER_MARK) {
         json.drain(..BYTE_ORDER_MARK.len());
     }

@@ -1,12 +1,13 @@
 //! Errors as problem details (RFC 9457).
 
 use axum::response::{IntoResponse, Response};
-use http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
-use http::{HeaderValue, StatusCode};
+use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
 use crate::body::json_response;
+use crate::tokens::bearer;
 
 /// The media type of a problem.
 pub(crate) const PROBLEM_JSON: &str = "application/problem+json";
@@ -92,6 +93,23 @@ impl Problem {
 
     pub(crate) fn with_header(self, name: &'static str, value: &'static str) -> Self {
         Self { header: Some((name, value)), ..self }
+    }
+
+    /// Says why the bearer token of a request is refused (RFC 6750). A request without a token gets no such code.
+    pub(crate) fn with_challenge(self, request: &HeaderMap) -> Self {
+        let challenge = match self.kind {
+            Kind::Unauthorized => r#"Bearer error="invalid_token""#,
+            Kind::Forbidden => r#"Bearer error="insufficient_scope""#,
+            _ => return self,
+        };
+        if bearer(request).is_some() { self.with_header("www-authenticate", challenge) } else { self }
+    }
+
+    /// Returns the response with the methods of its path in the header `Allow`. Each path with GET also has HEAD.
+    pub(crate) fn allowing(self, methods: &[Method]) -> Response {
+        let names: Vec<_> =
+            methods.iter().map(|method| if method == Method::GET { "GET, HEAD" } else { method.as_str() }).collect();
+        ([(ALLOW, names.join(", "))], self).into_response()
     }
 
     pub(crate) fn applied(self, applied: Applied) -> Self {

@@ -128,10 +128,7 @@ impl<R: Roles> Tokens<R> {
         let refuse = |cause| Problem::new(Kind::Unauthorized, format!("cannot identify the caller: {cause}"));
         let token =
             bearer(headers).ok_or_else(|| refuse("the request has no token; send `Authorization: Bearer TOKEN`"))?;
-        self.find(token).ok_or_else(|| {
-            refuse("the token is unknown; send one from the server's token file")
-                .with_header("www-authenticate", r#"Bearer error="invalid_token""#)
-        })
+        self.find(token).ok_or_else(|| refuse("the token is unknown; send one from the server's token file"))
     }
 }
 

@@ -34,13 +34,13 @@ pub(super) struct Access {
 impl Access {
     /// Returns the sender of a request, if it has this role or a higher one. An export also admits the role that has only this right.
     pub(super) async fn admit(&self, head: &Parts, needed: Role, is_export: bool) -> Result<Holder<Role>, Problem> {
-        let holder = self.identify(head).await?;
+        let holder = self.identify(head).await.map_err(|problem| problem.with_challenge(&head.headers))?;
         let is_admitted = holder.role >= needed || is_export && holder.role == Role::ExportOnly;
         if !is_admitted {
             let (name, role) = (label(&holder.name), holder.role);
             let detail =
                 format!("cannot do this: `{name}` has the role `{role}`; use a token with the role `{needed}`");
-            return Err(Problem::new(Kind::Forbidden, detail));
+            return Err(Problem::new(Kind::Forbidden, detail).with_challenge(&head.headers));
         }
         Ok(holder)
     }

@@ -7,9 +7,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
 use casty::monitor::{ClusterReport, MonitorError};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
-use http::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
-};
+use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -247,7 +245,7 @@ impl Shared {
                 Kind::MethodNotAllowed,
                 format!("cannot use this method: the path has another; use {method}"),
             );
-            return Ok(([(ALLOW, method.as_str())], problem).into_response());
+            return Ok(problem.allowing(&[method]));
         }
         let operator = match needed {
             Some(needed) => Some(config.access.admit(&head, needed, matches!(route, Route::Export)).await?),
@@ -308,11 +306,12 @@ impl Shared {
             }
             Route::Page => Ok(add_slash(&head).unwrap_or_else(|| file("text/html; charset=utf-8", PAGE))),
             Route::Asset { content_type, text } => Ok(file(content_type, text)),
-            Route::Cluster => ok(&Cluster {
-                report: &*monitor.cluster().await,
-                role: operator.map(|operator| operator.role),
-                backup: config.backups.as_ref().and_then(|backups| backups.last()),
-            }),
+            Route::Cluster => {
+                let role = operator.map(|operator| operator.role);
+                let report = monitor.cluster().await;
+                let report = if role >= Some(Role::Inspect) { &report.with_ids() } else { &*report };
+                ok(&Cluster { report, role, backup: config.backups.as_ref().and_then(|backups| backups.last()) })
+            }
             Route::CanStop => ok(&monitor.can_stop(&query::<OfNode>(&head)?.node).await?),
             Route::Chart => {
                 let OfChart { node, after_ms } = query(&head)?;

@@ -107,16 +107,18 @@ impl Auth {
         if allowed.is_empty() || allowed.iter().any(|callers| callers.include(&caller, call)) {
             Ok(caller)
         } else {
-            Err(Denied::Forbidden.problem())
+            Err(Denied::Forbidden.problem().with_challenge(call.headers()))
         }
     }
 
     async fn identify(&self, call: &Call) -> Result<Arc<str>, Problem> {
-        match &self.0 {
-            Check::Hosts(_) => self.check_host(&call.0.head).map(|()| Arc::default()),
+        let caller = match &self.0 {
+            // No token would help, so there is no challenge.
+            Check::Hosts(_) => return self.check_host(&call.0.head).map(|()| Arc::default()),
             Check::Tokens(tokens) => tokens.authenticate(call.headers()).map(|holder| holder.name),
             Check::Custom(decide) => decide(call.clone()).await.map(Arc::from).map_err(Denied::problem),
-        }
+        };
+        caller.map_err(|problem| problem.with_challenge(call.headers()))
     }
 
     /// Refuses a request for an unknown host, unless callers have to prove who they are.

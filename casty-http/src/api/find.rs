@@ -9,13 +9,13 @@ use casty::data::{Entry, LookUp, SortKey};
 use casty::durable::ScanError;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 use schemars::JsonSchema;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::route::{Answer, Ask, Message, Route};
+use super::path_value::{PathValue, from_hex};
+use super::route::{Answer, Ask, MakeSchema, Route, inlined};
 use crate::body::{invalid, parse_query};
 use crate::problem::Problem;
 
@@ -30,6 +30,36 @@ const FOUND_BYTES_MAX: usize = 4 << 20;
 
 /// How many entities are asked at a time.
 const ASKED_AT_ONCE: usize = 16;
+
+/// The parameters of a query that belong to [`Paging`].
+const PAGING: [&str; 3] = ["limit", "reverse", "after"];
+
+/// The action of a route that looks up entities.
+pub(super) struct Find {
+    search: Box<Search>,
+    ask: Box<Ask>,
+    pub(super) value: PathValue,
+    /// The parameters of [`Paging`] that are also fields of the message.
+    pub(super) shared: Vec<&'static str>,
+    pub(super) is_partial: bool,
+}
+
+impl Find {
+    pub(super) fn new(search: Box<Search>, ask: Box<Ask>, value: PathValue, message: MakeSchema) -> Self {
+        let message = inlined(message);
+        let shared = PAGING.into_iter().filter(|name| message["properties"].get(name).is_some()).collect();
+        Self { search, ask, value, shared, is_partial: false }
+    }
+
+    /// Returns a query without the parameters that only choose the page, because a message may refuse unknown fields.
+    fn query_of_message(&self, query: &str) -> String {
+        let is_of_message = |pair: &&str| {
+            let name = percent_decode_str(pair.split('=').next().unwrap_or_default()).decode_utf8_lossy();
+            !PAGING.contains(&&*name) || self.shared.contains(&&*name)
+        };
+        query.split('&').filter(is_of_message).collect::<Vec<_>>().join("&")
+    }
+}
 
 /// Parses the value in a path and the cursor, and begins a look-up.
 pub(super) type Search = dyn Fn(&str, &Paging) -> Result<Found, Problem> + Send + Sync;
@@ -48,6 +78,9 @@ pub(super) struct Paging {
     reverse: bool,
     /// The `next` of the previous page.
     after: Option<String>,
+    /// The route decides this.
+    #[serde(skip)]
+    is_partial: bool,
 }
 
 #[derive(Serialize)]
@@ -71,6 +104,9 @@ impl Paging {
         &self,
         mut look_up: LookUp<A, T>,
     ) -> Result<Found, Problem> {
+        if self.is_partial {
+            look_up = look_up.partial();
+        }
         if self.reverse {
             look_up = look_up.rev();
         }
@@ -90,28 +126,12 @@ impl Paging {
     }
 }
 
-/// Parses the value in a path like a parameter of a query.
-pub(super) fn value_in_path<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
-    #[derive(Deserialize)]
-    struct Query<T> {
-        value: T,
-    }
-    let query = parse_query::<Query<T>>(&format!("value={}", utf8_percent_encode(text, NON_ALPHANUMERIC)));
-    query
-        .map(|query| query.value)
-        .map_err(|_| invalid("the path", "it has no value of the index", "see `openapi.json`"))
-}
-
 /// Returns the page that a request asks for. It fails as a whole if one entity does.
-pub(super) async fn page(
-    route: &Route,
-    search: &Search,
-    ask: &Ask,
-    value: &str,
-    query: &str,
-    message: Message<'_>,
-) -> Result<Answer, Problem> {
-    let paging: Paging = parse_query(query)?;
+pub(super) async fn page(route: &Route, find: &Find, value: &str, query: &str) -> Result<Answer, Problem> {
+    let Find { search, ask, .. } = find;
+    let paging = Paging { is_partial: find.is_partial, ..parse_query(query)? };
+    let query = find.query_of_message(query);
+    let message = route.form.query(Some(&query));
     if !(1..=PAGE_ITEMS_MAX).contains(&paging.limit()) {
         return Err(invalid("`limit`", format_args!("it is not from 1 to {PAGE_ITEMS_MAX}"), "correct it"));
     }
@@ -159,8 +179,4 @@ fn to_hex(bytes: &[u8]) -> String {
         _ = write!(hex, "{byte:02x}");
         hex
     })
-}
-
-fn from_hex(hex: &str) -> Option<Vec<u8>> {
-    (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok()).collect()
 }

@@ -11,6 +11,7 @@ mod flows;
 mod integers;
 mod key;
 mod openapi;
+mod path_value;
 mod places;
 mod route;
 mod routes;
@@ -26,7 +27,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use bytes::Bytes;
 use casty::actor::Registered;
 use casty::cluster::{Propagator, TraceContext};
@@ -35,7 +36,6 @@ use casty::text::{label, line};
 use casty::{AskError, BoxError};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use http::header::ALLOW;
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -111,10 +111,12 @@ impl Api {
     }
 
     /// Adds routes. A route replaces an earlier one with the same method and path, and the log has a warning.
+    ///
+    /// A look-up whose value no path can spell is refused: the log has an error, and the service does not have that route.
     #[must_use]
     #[allow(clippy::should_implement_trait, reason = "this is a builder")]
     pub fn add<A: Registered, Last>(self, routes: Routes<A, Last>) -> Self {
-        routes.routes.into_iter().fold(self, Self::add_route)
+        routes.into_routes().into_iter().fold(self, Self::add_route)
     }
 
     /// Adds a route that runs a function of the program. It replaces a route like [`add`](Self::add).
@@ -142,6 +144,16 @@ impl Api {
         let of_type = route.schemas.error.and_then(|(id, _)| self.0.statuses.get(&id));
         route.error_status = route.error_status.or(of_type.cloned());
         self.change().names_callers |= !route.callers.is_empty();
+        if let Action::Find(find) = &route.action {
+            if !find.value.has_spelling() {
+                tracing::error!(route = %line(&format_args!("{route:?}")), "a look-up is refused, because a path cannot spell its value; use `find_prefix` for a tuple, or an `Endpoint`");
+                return self;
+            }
+            // Some requests to such a route work, so it stays.
+            for field in &find.shared {
+                tracing::error!(route = %line(&format_args!("{route:?}")), field = %label(field), "the message of a look-up has a field that also chooses the page; rename the field");
+            }
+        }
         if route.requires_key && route.is_in_database {
             tracing::error!(
                 route = %line(&format_args!("{route:?}")),
@@ -335,9 +347,9 @@ impl Config {
             Action::Subscribe(subscribe) => {
                 return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, message)?);
             }
-            Action::Find(search, ask, _) => {
+            Action::Find(find) => {
                 let query = head.uri.query().unwrap_or_default();
-                ready(find::page(route, search, ask, id, query, message).await?).boxed()
+                ready(find::page(route, find, id, query).await?).boxed()
             }
             Action::Flow(verb, flow) => {
                 let request = RunCall { flow: &**flow, call: &call, caller, streams: &self.streams };
@@ -400,7 +412,7 @@ fn decode(part: &str) -> Option<Cow<'_, str>> {
 }
 
 fn method_not_allowed(methods: &[Method]) -> Response {
-    let methods: Vec<_> = methods.iter().map(Method::as_str).collect();
-    let detail = format!("cannot find the route: its path has another method; use {}", methods.join(" or "));
-    ([(ALLOW, methods.join(", "))], Problem::new(Kind::MethodNotAllowed, detail).or_not_applied(false)).into_response()
+    let names: Vec<_> = methods.iter().map(Method::as_str).collect();
+    let detail = format!("cannot find the route: its path has another method; use {}", names.join(" or "));
+    Problem::new(Kind::MethodNotAllowed, detail).or_not_applied(false).allowing(methods)
 }

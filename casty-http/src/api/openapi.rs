@@ -67,11 +67,12 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
     let mut message = plain((route.schemas.message)(&mut schemas.reader));
     let mut about_id = format!("The id of the entity, of at most {PATH_ID_BYTES_MAX} bytes.");
     let mut id_schema = json!({ "type": "string", "minLength": 1, "maxLength": PATH_ID_BYTES_MAX });
-    if let Action::Find(.., value) = route.action {
+    if let Action::Find(find) = &route.action {
         about_id = "The value that is looked up.".to_owned();
-        id_schema = Some(plain(value(&mut schemas.reader)))
-            .filter(|it| *it != json!({ "type": "string" }))
-            .unwrap_or(id_schema);
+        let value = without_null(plain(find.value.schema(&mut schemas.reader)));
+        if value != json!({ "type": "string" }) && value != json!({ "type": ["string"] }) {
+            id_schema = value;
+        }
     }
     let mut parameters =
         vec![json!({ "name": "id", "in": "path", "required": true, "description": about_id, "schema": id_schema })];
@@ -96,7 +97,9 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
             parameters.extend(query(wrapped.unwrap_or(&message)));
         }
     }
-    if let Action::Find(..) = route.action {
+    if let Action::Find(find) = &route.action {
+        // A document must not have a parameter twice.
+        parameters.retain(|parameter| !find.shared.iter().any(|name| parameter["name"] == *name));
         parameters.extend(query(&plain(Paging::json_schema(&mut schemas.reader))));
     }
     if route.has_run() {
@@ -151,19 +154,26 @@ fn query(message: &Value) -> impl Iterator<Item = Value> {
     message["properties"].as_object().into_iter().flatten().map(|(name, schema)| {
         let is_required =
             message["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
-        let mut schema = schema.clone();
-        // A query has no `null`. It leaves the parameter out.
-        if let Some(Value::Array(types)) = schema.get_mut("type") {
-            types.retain(|name| name != "null");
-        }
-        if let Some(Value::Array(choices)) = schema.get_mut("anyOf") {
-            choices.retain(|choice| choice["type"] != "null");
-        }
-        if let Some(keywords) = schema.as_object_mut() {
-            keywords.retain(|keyword, value| keyword != "default" || !value.is_null());
-        }
+        let schema = without_null(schema.clone());
         json!({ "name": name, "in": "query", "required": is_required, "schema": schema })
     })
+}
+
+/// Returns the schema of a parameter. A query and a path cannot spell `null`.
+fn without_null(mut schema: Value) -> Value {
+    if let Some(Value::Array(types)) = schema.get_mut("type") {
+        types.retain(|name| name != "null");
+    }
+    if let Some(Value::Array(choices)) = schema.get_mut("anyOf") {
+        choices.retain(|choice| choice["type"] != "null");
+    }
+    if let Some(keywords) = schema.as_object_mut() {
+        keywords.retain(|keyword, value| keyword != "default" || !value.is_null());
+    }
+    if let Some(Value::Array(values)) = schema.get_mut("enum") {
+        values.retain(|value| !value.is_null());
+    }
+    schema
 }
 
 fn responses(route: &Route, schemas: &mut Generators) -> Value {

@@ -19,7 +19,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use super::find::Search;
+use super::find::Find;
 use super::runs::{Flow, Verb};
 use super::{Admitted, Callers, integers};
 use crate::body::{invalid, parse_json, parse_query};
@@ -62,8 +62,7 @@ pub(super) enum Action {
     Post(Box<Ask>),
     Get(Box<Ask>),
     Subscribe(Box<Subscribe>),
-    /// The schema is that of the value in the path.
-    Find(Box<Search>, Box<Ask>, MakeSchema),
+    Find(Find),
     Run(Box<Run>),
     Flow(Verb, Arc<dyn Flow>),
 }
@@ -194,8 +193,7 @@ impl Route {
         if self.method() == Method::POST {
             return None;
         }
-        let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
-        let message = (self.schemas.message)(&mut settings.into_generator()).to_value();
+        let message = inlined(self.schemas.message);
         if ["string", "integer", "number", "boolean", "array"].into_iter().any(|name| has_type(&message, name)) {
             return Some("a message without named fields".to_owned());
         }
@@ -208,8 +206,8 @@ impl Route {
         self.reply_of_handler(answer).map_err(|problem| match self.action {
             // The function may have made some of its writes.
             Action::Run(_) if self.is_write => problem.applied(Applied::Unknown),
-            Action::Run(_) | Action::Find(..) => problem.applied(Applied::No),
-            Action::Post(_) | Action::Get(_) | Action::Subscribe(_) | Action::Flow(..) => problem,
+            _ if self.method() == Method::GET => problem.applied(Applied::No),
+            _ => problem,
         })
     }
 
@@ -233,6 +231,9 @@ impl Route {
                 // The reasons name nodes and other entities.
                 let (kind, cause) = match failure {
                     ScanError::Building { .. } => (Kind::Unavailable, "its index is being built; try again later"),
+                    ScanError::Incomplete { .. } => {
+                        (Kind::Unavailable, "its index lacks entities; see the log of the server")
+                    }
                     ScanError::Unavailable { .. } => (Kind::Unavailable, "entities are unavailable; try again later"),
                     _ => (Kind::Failed, "it is not possible for this type; see the log of the server"),
                 };
@@ -268,8 +269,14 @@ impl Route {
     }
 }
 
+/// Returns a schema that has the definitions of its parts in place.
+pub(super) fn inlined(schema: MakeSchema) -> Value {
+    let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+    schema(&mut settings.into_generator()).to_value()
+}
+
 /// Returns whether a query can spell a value of this schema.
-fn fits_query(schema: &Value, may_be_list: bool) -> bool {
+pub(super) fn fits_query(schema: &Value, may_be_list: bool) -> bool {
     if let Some(choices) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
         return choices.iter().any(|choice| choice["type"] != "null" && fits_query(choice, may_be_list));
     }

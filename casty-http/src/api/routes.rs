@@ -18,10 +18,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Callers;
-use super::find::{Paging, value_in_path};
+use super::find::{Find, Paging};
 use super::finite::to_json;
 use super::flows::{FlowOf, JsonOutcome};
-use super::route::{Action, Answer, Ask, Message, Route, Schemas};
+use super::path_value::PathValue;
+use super::route::{Action, Answer, Ask, MakeSchema, Message, Route, Schemas};
 use super::runs::{Flow, Verb};
 
 /// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
@@ -52,7 +53,9 @@ use super::runs::{Flow, Verb};
 #[must_use = "routes are served only after `Api::add`"]
 pub struct Routes<A: Registered, Last = ()> {
     entities: Entities<A>,
-    pub(super) routes: Vec<Route>,
+    routes: Vec<Route>,
+    /// The callers of all routes.
+    callers: Vec<Callers>,
     /// The position of the first route that the last call has added. A flow has several.
     added_at: usize,
     last: PhantomData<fn() -> Last>,
@@ -61,11 +64,26 @@ pub struct Routes<A: Registered, Last = ()> {
 impl<A: Registered> Routes<A> {
     /// Starts an empty list for the entities of a node or of a client.
     pub fn new(entities: &Entities<A>) -> Self {
-        Self { entities: entities.clone(), routes: Vec::new(), added_at: 0, last: PhantomData }
+        Self { entities: entities.clone(), routes: Vec::new(), callers: Vec::new(), added_at: 0, last: PhantomData }
     }
 }
 
 impl<A: Registered, Last> Routes<A, Last> {
+    /// Lets these callers call all routes of this list, also later ones. [`allow`](Self::allow) adds further callers to one route.
+    ///
+    /// Put a route that must have fewer callers into another list.
+    pub fn allow_on_all(mut self, callers: Callers) -> Self {
+        self.callers.push(callers);
+        self
+    }
+
+    pub(super) fn into_routes(mut self) -> Vec<Route> {
+        for route in &mut self.routes {
+            route.callers.extend_from_slice(&self.callers);
+        }
+        self.routes
+    }
+
     /// Adds `POST /{type}/{id}/{name}`, which takes the message as JSON and returns the reply.
     pub fn post<M>(self, name: &str) -> Routes<A, M>
     where
@@ -129,7 +147,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: HandlesFlow<M, Output: JsonOutcome> + Handles<M, Reply = RunId<M>, Ok = RunId<M>, Error = Infallible>,
     {
-        let Self { entities, mut routes, .. } = self;
+        let Self { entities, mut routes, callers, .. } = self;
         let added_at = routes.len();
         let flow: Arc<dyn Flow> = Arc::new(FlowOf::<A, M>(entities.clone(), PhantomData));
         // The route that may require a key comes last.
@@ -142,14 +160,14 @@ impl<A: Registered, Last> Routes<A, Last> {
                 ..Route::new(entities.name(), name, schemas, Action::Flow(verb, flow.clone()))
             });
         }
-        Routes { entities, routes, added_at, last: PhantomData }
+        Routes { entities, routes, callers, added_at, last: PhantomData }
     }
 
     /// Adds `GET /{type}/{value}/{name}`, which returns a page of the entities that have this value in an index, each with its reply to the
     /// message. The handler must take `&self`. [The manual](crate::manual#look-ups) describes the pages.
     ///
-    /// The value takes the place of the id, also for [`Auth::custom`](super::Auth::custom). It has to be a text, a number, a boolean, or an enum
-    /// without fields. For a tuple, use [`find_prefix`](Self::find_prefix).
+    /// The value takes the place of the id, also for [`Auth::custom`](super::Auth::custom). It has to be a text, a number, a boolean, bytes, or an
+    /// enum without fields. Otherwise [`Api::add`](super::Api::add) refuses the route. For a tuple, use [`find_prefix`](Self::find_prefix).
     pub fn find<M>(
         self,
         name: &str,
@@ -159,10 +177,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
-        fn at<A, T: SortKey>(look_up: LookUp<A, T>, value: T) -> LookUp<A, T> {
-            look_up.at(value)
-        }
-        self.search(name, index, at)
+        self.search(name, index, at, schema_of_value(index))
     }
 
     /// Works like [`find`](Self::find), but the path has the first part of a tuple, or the beginning of a text. On a text, `ann`
@@ -176,10 +191,30 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
-        fn prefix<A, T: Prefixed<Prefix: SortKey>>(look_up: LookUp<A, T>, prefix: T::Prefix) -> LookUp<A, T> {
-            look_up.prefix(prefix)
-        }
-        self.search(name, index, prefix)
+        self.search(name, index, prefix, schema_of_prefix(index))
+    }
+
+    /// Works like [`find`](Self::find) for a value that serde reads from a text, and that has no [`JsonSchema`], such as a date of `time`
+    /// or `jiff`. Without a schema, the service cannot check at its start that the type is read from a text.
+    pub fn find_text<M>(self, name: &str, index: Index<A, impl SortKey + DeserializeOwned + 'static>) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        self.search(name, index, at, String::json_schema)
+    }
+
+    /// Works like [`find_prefix`](Self::find_prefix) for a tuple whose first part needs [`find_text`](Self::find_text).
+    pub fn find_prefix_text<M>(
+        self,
+        name: &str,
+        index: Index<A, impl Prefixed<Prefix: SortKey + DeserializeOwned> + 'static>,
+    ) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        self.search(name, index, prefix, String::json_schema)
     }
 
     /// Adds a look-up. `select` applies the value in its path.
@@ -188,18 +223,20 @@ impl<A: Registered, Last> Routes<A, Last> {
         name: &str,
         index: Index<A, T>,
         select: fn(LookUp<A, T>, V) -> LookUp<A, T>,
+        schema: MakeSchema,
     ) -> Routes<A, M>
     where
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
         T: SortKey + 'static,
-        V: DeserializeOwned + JsonSchema + 'static,
+        V: DeserializeOwned + 'static,
     {
         const { assert!(matches!(A::ACCESS, Access::Read), "a look-up needs a handler that takes `&self`") };
         let entities = self.entities.clone();
+        let value = PathValue::of(schema);
         let search =
-            move |value: &str, paging: &Paging| paging.look_up(select(entities.index(index), value_in_path(value)?));
-        let action = Action::Find(Box::new(search), self.ask::<M>(), V::json_schema);
+            move |text: &str, paging: &Paging| paging.look_up(select(entities.index(index), value.parse(text)?));
+        let action = Action::Find(Find::new(Box::new(search), self.ask::<M>(), value, M::json_schema));
         self.with(name, action)
     }
 
@@ -224,7 +261,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
-        let Self { entities, mut routes, .. } = self;
+        let Self { entities, mut routes, callers, .. } = self;
         let added_at = routes.len();
         let schemas = <A::Reply as Json<_, _>>::schemas::<M>();
         routes.push(Route {
@@ -234,8 +271,24 @@ impl<A: Registered, Last> Routes<A, Last> {
             is_in_database: entities.is_in_database(),
             ..Route::new(entities.name(), name, schemas, action)
         });
-        Routes { entities, routes, added_at, last: PhantomData }
+        Routes { entities, routes, callers, added_at, last: PhantomData }
     }
+}
+
+fn at<A, T: SortKey>(look_up: LookUp<A, T>, value: T) -> LookUp<A, T> {
+    look_up.at(value)
+}
+
+fn prefix<A, T: Prefixed<Prefix: SortKey>>(look_up: LookUp<A, T>, prefix: T::Prefix) -> LookUp<A, T> {
+    look_up.prefix(prefix)
+}
+
+fn schema_of_value<A, T: JsonSchema>(_: Index<A, T>) -> MakeSchema {
+    T::json_schema
+}
+
+fn schema_of_prefix<A, T: Prefixed<Prefix: JsonSchema>>(_: Index<A, T>) -> MakeSchema {
+    T::Prefix::json_schema
 }
 
 impl<A: Registered + Handles<M>, M> Routes<A, M> {
@@ -243,6 +296,15 @@ impl<A: Registered + Handles<M>, M> Routes<A, M> {
     pub fn allow(mut self, callers: Callers) -> Self {
         for route in &mut self.routes[self.added_at..] {
             route.callers.push(callers.clone());
+        }
+        self
+    }
+
+    /// Makes the look-up of the last route [partial](LookUp::partial), so that it answers although entities are left out of its index. It
+    /// has no effect on another kind of route.
+    pub fn partial(mut self) -> Self {
+        if let Some(Route { action: Action::Find(find), .. }) = self.routes.last_mut() {
+            find.is_partial = true;
         }
         self
     }

@@ -144,3 +144,20 @@ async fn a_router_nests_it_behind_the_login_of_the_program() {
     assert_eq!(call(address, "GET /ops/api/v1/cluster", &[&token("view")], "").await.json()["role"], "view");
     assert_eq!(call(address, "POST /ops/api/v1/backup", &["cookie: session=ann", JSON], "{}").await.status, 403);
 }
+
+#[tokio::test]
+async fn a_refusal_has_the_headers_of_the_standards() {
+    let (_node, _accounts, desk) = alone(config(1)).await;
+    for (header, challenge) in [
+        (JSON, "Bearer"),
+        (&token("guess"), r#"Bearer error="invalid_token""#),
+        (&token("view"), r#"Bearer error="insufficient_scope""#),
+    ] {
+        assert_eq!(call(desk.address, "GET /api/v1/top", &[header], "").await.headers["www-authenticate"], challenge);
+    }
+    for (target, methods) in [("POST /livez", "GET, HEAD"), ("GET /api/v1/backup", "POST")] {
+        assert_eq!(call(desk.address, target, &[], "").await.headers["allow"], methods);
+    }
+    let (status, problem) = desk.download("import", Some(("application/x-ndjson", b"\xff\xfe{\0}\0".to_vec()))).await;
+    assert!(status == 415 && String::from_utf8(problem).unwrap().contains("UTF-16"));
+}

@@ -14,6 +14,7 @@ mod client;
 mod data;
 mod entities;
 mod health;
+mod left_out;
 #[path = "../api/log.rs"]
 mod log;
 mod mirrors;

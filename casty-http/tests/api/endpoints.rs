@@ -195,6 +195,29 @@ async fn a_route_admits_only_its_callers_and_one_without_any_admits_nobody() {
 }
 
 #[tokio::test]
+async fn the_callers_of_a_list_may_call_all_its_routes_and_no_others() {
+    let (node, _) = shop().await;
+    let orders = node.entities::<Order>("order").start().await.unwrap();
+    let routes = Routes::new(&orders)
+        .get::<Show>("early")
+        .allow_on_all(Callers::owner())
+        .get::<Show>("late")
+        .allow(Callers::named(["clerk"]));
+    let auth = Auth::custom(async |call: Call| Ok(call.headers()["user"].to_str().unwrap().to_owned()));
+    let server = serve(Api::new(auth).add(routes).add(Routes::new(&orders).get::<Show>("other"))).await;
+    for (name, statuses) in [("early", [200, 403]), ("late", [200, 200]), ("other", [403, 403])] {
+        let path = format!("/order/o9/{name}");
+        assert_eq!(
+            [get(&server, "o9", &path).await.status, get(&server, "clerk", &path).await.status],
+            statuses,
+            "{name}"
+        );
+    }
+    let refused = call(server.address, "GET /order/o9/late", &["user: bob", "authorization: Bearer b"], "").await;
+    assert_eq!(refused.headers["www-authenticate"], r#"Bearer error="insufficient_scope""#);
+}
+
+#[tokio::test]
 async fn a_function_gets_its_caller_and_its_key_and_fails_like_a_handler() {
     let (_node, server) = shop().await;
     assert_eq!(get(&server, "bob", "/customer/ann/greet").await.ok(), r#""bob greets ann""#);

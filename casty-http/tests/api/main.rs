@@ -11,6 +11,7 @@ mod flows;
 mod http2;
 mod keys;
 mod log;
+mod look_ups;
 mod openapi;
 mod server;
 mod standards;

@@ -3,7 +3,7 @@
 use casty_http::{Api, Auth, Routes};
 use serde_json::json;
 
-use crate::bank::{self, Divide, Echo, Relabel, Weigh, routes};
+use crate::bank::{self, Covers, Divide, Echo, Relabel, Weigh, routes};
 use crate::client::{Connection, call, request};
 use crate::log::Log;
 
@@ -96,5 +96,18 @@ async fn only_pages_of_listed_origins_may_call() {
         let refused = preflight(origin).await;
         assert_eq!(refused.problem(), "403 forbidden no");
         assert!(!refused.headers.contains_key("access-control-allow-origin"));
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_names_its_real_cause_and_a_get_is_never_applied() {
+    let (_node, accounts) = bank::start(bank::config()).await;
+    let read = Routes::new(&accounts).get::<Covers>("covers-now");
+    let bank = bank::serve(Api::new(Auth::none()).add(routes(&accounts)).add(read)).await;
+    assert_eq!(bank.get("/account/ann/covers-now?cents=1").await.problem(), "422 handler-error no");
+    assert_eq!(bank.post("/openapi.json", &[], "").await.headers["allow"], "GET, HEAD");
+    for utf16 in ["{\0}\0", "\0{\0}"] {
+        let refused = bank.post("/account/ann/clear", &[], utf16).await;
+        assert!(refused.status == 415 && refused.detail().contains("UTF-16"), "{refused:?}");
     }
 }
