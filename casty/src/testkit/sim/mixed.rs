@@ -157,14 +157,14 @@ impl Scenario {
     }
 
     /// Lets each rollout wait until the types have started, because it could not return to a version that the cluster has never run.
-    fn start_before_rollouts<F>(&mut self, start: fn(Node) -> F)
+    fn start_before_rollouts<F>(&mut self, start: fn(Arc<Node>) -> F)
     where
         F: Future<Output = Result<(), EntityTypeError>> + Send + 'static,
     {
         if self.programs.len() > 1 {
             self.setup(move |client| async move {
                 // The final checks report the other errors.
-                while let Err(EntityTypeError::Unavailable { .. }) = start(client.node().clone()).await
+                while let Err(EntityTypeError::Unavailable { .. }) = start(client.shared_node()).await
                     && !client.node().is_closed()
                 {
                     sleep(START_PERIOD).await;

@@ -64,7 +64,7 @@ impl Default for Diaries {
 
 impl Diaries {
     /// Starts the entity types on a node.
-    pub(in crate::testkit) async fn start_types(node: Node) -> Result<(), EntityTypeError> {
+    pub(in crate::testkit) async fn start_types(node: Arc<Node>) -> Result<(), EntityTypeError> {
         start(&node).await.map(drop)
     }
 

@@ -47,7 +47,7 @@ impl Shelves {
     }
 
     /// Starts the entity types on a node.
-    pub(in crate::testkit) async fn start_types(node: Node) -> Result<(), EntityTypeError> {
+    pub(in crate::testkit) async fn start_types(node: Arc<Node>) -> Result<(), EntityTypeError> {
         start(&node).await?;
         Baskets::start(&node).await.map(drop)
     }
