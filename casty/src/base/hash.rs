@@ -4,12 +4,12 @@
 use std::hash::{BuildHasherDefault, Hasher};
 use std::io::Write;
 
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use twox_hash::XxHash3_64;
 
 /// Returns the XXH3 hash (64 bits, seed 0) of `bytes`. It determines where entities are placed, so it must never
 /// change.
 pub fn stable_hash(bytes: &[u8]) -> u64 {
-    xxh3_64(bytes)
+    XxHash3_64::oneshot(bytes)
 }
 
 /// Returns the XXH3 hash of several parts. Each part is preceded by its length, so that `["ab", "c"]` and `["a", "bc"]`
@@ -29,18 +29,18 @@ pub(crate) fn stable_hash_each<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone
     let join = |part: &[u8]| rest.write_all(&(part.len() as u64).to_le_bytes()).and_then(|()| rest.write_all(part));
     if parts.clone().try_for_each(join).is_ok() {
         let length = JOINED_BYTES - rest.len();
-        return xxh3_64(&joined[..length]);
+        return stable_hash(&joined[..length]);
     }
     hash_long_parts(&mut { parts })
 }
 
 fn hash_long_parts(parts: &mut dyn Iterator<Item = &[u8]>) -> u64 {
-    let mut hash = Xxh3::new();
+    let mut hash = XxHash3_64::new();
     for part in parts {
-        hash.update(&(part.len() as u64).to_le_bytes());
-        hash.update(part);
+        hash.write(&(part.len() as u64).to_le_bytes());
+        hash.write(part);
     }
-    hash.digest()
+    hash.finish()
 }
 
 /// A hasher for maps in memory whose keys do not come from attackers, so that it needs no protection against
@@ -63,7 +63,7 @@ impl Hasher for StableHasher {
     }
 
     fn write(&mut self, bytes: &[u8]) {
-        self.mix(xxh3_64(bytes));
+        self.mix(stable_hash(bytes));
     }
 
     fn write_u8(&mut self, word: u8) {

@@ -80,7 +80,7 @@ pub(crate) struct Amendment {
 
 impl Amendment {
     pub(crate) fn hash(bytes: &[u8]) -> u128 {
-        xxhash_rust::xxh3::xxh3_128(bytes)
+        twox_hash::XxHash3_128::oneshot(bytes)
     }
 
     /// Returns a hash that is the same for each order of a hash table, and differs from each [`hash`](Self::hash).

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 use super::handle::EntityPath;
 use crate::actor::registration::Outbound;
@@ -89,7 +89,7 @@ impl Key {
 
     /// Returns the key for one of several writes, with the settings of this key. Each `part` gives another key, which is 33 bytes longer.
     pub fn part(&self, part: impl fmt::Display) -> Self {
-        let hash = xxh3_128(part.to_string().as_bytes());
+        let hash = XxHash3_128::oneshot(part.to_string().as_bytes());
         Self { key: format!("{}/{hash:032x}", self.key), ..self.clone() }
     }
 

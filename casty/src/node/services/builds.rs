@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::hash::Hasher;
 use std::io::{self, Read};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::sleep;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_64;
 
 use crate::base::{GroupId, Level, line};
 use crate::entity::controls::{Controls, Rank};
@@ -42,13 +43,13 @@ pub(crate) fn default_label() -> Option<Arc<str>> {
 fn hash_executable() -> io::Result<u64> {
     // On Linux, this is the running file, also if a deploy has replaced it.
     let file = File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))?;
-    let mut hash = Xxh3::with_seed(file.metadata()?.len());
+    let mut hash = XxHash3_64::with_seed(file.metadata()?.len());
     let mut hashed = file.take(HASHED_BYTES);
     let mut buffer = vec![0; 64 << 10];
     loop {
         match hashed.read(&mut buffer)? {
-            0 => return Ok(hash.digest()),
-            read => hash.update(&buffer[..read]),
+            0 => return Ok(hash.finish()),
+            read => hash.write(&buffer[..read]),
         }
     }
 }

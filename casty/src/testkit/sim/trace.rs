@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
+use std::hash::Hasher;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_64;
 
 use super::clock::SimClock;
 
@@ -21,7 +22,7 @@ pub(super) struct Trace {
 
 #[derive(Default)]
 struct Inner {
-    hash: Xxh3,
+    hash: XxHash3_64,
     events: u64,
     /// The node that is currently running.
     host: Option<usize>,
@@ -98,7 +99,7 @@ impl Trace {
     /// Returns the fingerprint of all events up to now.
     pub(super) fn fingerprint(&self) -> Fingerprint {
         let inner = self.inner.lock();
-        Fingerprint { events: inner.events, hash: inner.hash.digest() }
+        Fingerprint { events: inner.events, hash: inner.hash.finish() }
     }
 
     /// Returns the most recent lines.
@@ -111,11 +112,11 @@ impl Inner {
     fn absorb(&mut self, at: Duration, parts: &[&[u8]]) {
         self.events += 1;
         let host = self.host.map_or(0, |host| host as u64 + 1);
-        self.hash.update(&(at.as_micros() as u64).to_le_bytes());
-        self.hash.update(&host.to_le_bytes());
+        self.hash.write(&(at.as_micros() as u64).to_le_bytes());
+        self.hash.write(&host.to_le_bytes());
         for part in parts {
-            self.hash.update(&(part.len() as u64).to_le_bytes());
-            self.hash.update(part);
+            self.hash.write(&(part.len() as u64).to_le_bytes());
+            self.hash.write(part);
         }
     }
 }

@@ -9,7 +9,7 @@ use std::io::{BufRead, Read};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
+use twox_hash::{XxHash3_64, XxHash3_128};
 
 use crate::output::{Exit, Failure};
 
@@ -208,5 +208,5 @@ fn entity_of(line: &[u8]) -> Option<Entity> {
 
     let text = str::from_utf8(line).ok()?.trim_start_matches('\u{feff}');
     let Line { r#type, id } = serde_json::from_str(text).ok()?;
-    Some(xxh3_128_with_seed(id.as_bytes(), xxh3_64(r#type.as_bytes())))
+    Some(XxHash3_128::oneshot_with_seed(XxHash3_64::oneshot(r#type.as_bytes()), id.as_bytes()))
 }

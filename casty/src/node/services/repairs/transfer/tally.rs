@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+use twox_hash::XxHash3_128;
 
 use super::{EntityDiff, ImportError};
 use crate::base::{label, stable_hash_parts};
@@ -65,7 +65,7 @@ impl ImportTally {
 
     /// Notes that a line sets an entry. `key` is encoded, so two spellings of one key are equal.
     pub(super) fn add_entry(&mut self, line: u64, map: &str, key: &[u8]) -> Result<(), ImportError> {
-        let hash = xxh3_128_with_seed(key, stable_hash_parts(&[map.as_bytes()]));
+        let hash = XxHash3_128::oneshot_with_seed(stable_hash_parts(&[map.as_bytes()]), key);
         if let Some(first) = self.keys.insert(hash, line) {
             return Err(key_twice(first, line));
         }

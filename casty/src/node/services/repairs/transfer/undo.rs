@@ -9,7 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use xxhash_rust::xxh3::Xxh3Default;
+use twox_hash::XxHash3_128;
 
 use super::sources::READ_AHEAD_MAX;
 use crate::base::{Direction, EntityId, Span};
@@ -72,17 +72,17 @@ struct Fingerprint(u128);
 
 impl Fingerprint {
     async fn read(inspector: &Inspector, id: &EntityId) -> Result<Self, ScanError> {
-        let mut hash = Xxh3Default::new();
-        let Some(committed) = inspector.committed(id).await? else { return Ok(Self(hash.digest128())) };
+        let mut hash = XxHash3_128::new();
+        let Some(committed) = inspector.committed(id).await? else { return Ok(Self(hash.finish_128())) };
         let mut add = |bytes: &[u8]| {
-            hash.update(&bytes.len().to_le_bytes());
-            hash.update(bytes);
+            hash.write(&bytes.len().to_le_bytes());
+            hash.write(bytes);
         };
         let Some((state, events)) = committed.state else {
             // The state and its events are too large to send between nodes.
             add(&committed.records.to_le_bytes());
             add(&committed.bytes.to_le_bytes());
-            return Ok(Self(hash.digest128()));
+            return Ok(Self(hash.finish_128()));
         };
         add(&state);
         for event in &events {
@@ -100,7 +100,7 @@ impl Fingerprint {
                 rest = page.rest;
             }
         }
-        Ok(Self(hash.digest128()))
+        Ok(Self(hash.finish_128()))
     }
 }
 
