@@ -40,7 +40,12 @@ pub(crate) enum EditError {
 }
 
 /// Encodes a change. The edits must be in the order of their names.
-pub(crate) fn encode_edits<'a>(edits: impl Iterator<Item = Edit<'a>> + Clone) -> Vec<u8> {
+///
+/// `patched` gets the position of each edit that has become a patch, and the range of its old value outside of which nothing has changed.
+pub(crate) fn encode_edits<'a>(
+    edits: impl Iterator<Item = Edit<'a>> + Clone,
+    patched: impl Fn(usize, Range<usize>),
+) -> Vec<u8> {
     /// The usual size of a flag and two lengths.
     const LENGTHS: usize = 8;
     let base = |edit: &Edit<'a>| edit.stored.filter(|_| edit.value.len() >= PATCHED_FROM);
@@ -48,8 +53,10 @@ pub(crate) fn encode_edits<'a>(edits: impl Iterator<Item = Edit<'a>> + Clone) ->
     let bytes = |edit: Edit<'a>| LENGTHS + edit.name.len() + base(&edit).map_or(edit.value.len(), |_| PATCHED_FROM);
     let mut out = Vec::with_capacity(1 + edits.clone().map(bytes).sum::<usize>());
     out.push(if has_patches { PATCHES } else { SOME });
-    for edit in edits {
-        if !base(&edit).is_some_and(|stored| put_patch(edit.name, stored, edit.value, &mut out)) {
+    for (position, edit) in edits.enumerate() {
+        if let Some(range) = base(&edit).and_then(|stored| put_patch(edit.name, stored, edit.value, &mut out)) {
+            patched(position, range);
+        } else {
             out.extend(has_patches.then_some(0));
             put_bytes(edit.name.as_bytes(), &mut out);
             put_bytes(edit.value, &mut out);
@@ -58,19 +65,20 @@ pub(crate) fn encode_edits<'a>(edits: impl Iterator<Item = Edit<'a>> + Clone) ->
     out
 }
 
-/// Appends a field as a patch, unless the value itself is about as short. Returns whether it did.
-fn put_patch(name: &str, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
+/// Appends a field as a patch, unless the value itself is about as short. Returns the range of `old` that has all splices.
+fn put_patch(name: &str, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> Option<Range<usize>> {
     /// The most bytes of the hash and the count, and of the numbers of one splice.
     const NUMBERS: usize = 16;
     let splices = diff(old, new);
     if splices.iter().fold(NUMBERS, |bytes, splice| bytes + NUMBERS + splice.with.len()) >= new.len() {
-        return false;
+        return None;
     }
     out.push(1);
     put_bytes(name.as_bytes(), out);
     put_number(new.len() as u64, out);
     out.extend_from_slice(&stable_hash(old).to_le_bytes());
     put_number(splices.len() as u64, out);
+    let start = splices.first().map_or(0, |first| first.at.start);
     let mut from = 0;
     for Splice { at, with } in splices {
         put_number((at.start - from) as u64, out);
@@ -78,7 +86,7 @@ fn put_patch(name: &str, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
         put_bytes(with, out);
         from = at.end;
     }
-    true
+    Some(start..from)
 }
 
 impl<'a> Edits<'a> {
@@ -146,7 +154,7 @@ fn take_splices<'a>(change: &mut Cursor<'a>, value: Range<usize>, splices: &mut 
 /// Encodes a change that has the whole values of these fields.
 #[cfg(any(test, feature = "sim"))]
 pub(crate) fn whole_values(fields: &super::fields::Fields<'_>) -> Vec<u8> {
-    encode_edits(fields.iter().map(|(name, value)| Edit { name, value, stored: None }))
+    encode_edits(fields.iter().map(|(name, value)| Edit { name, value, stored: None }), |_, _| {})
 }
 
 #[cfg(test)]
@@ -171,7 +179,8 @@ mod tests {
     fn patched() -> [Vec<u8>; 3] {
         let (old, new) = (vec![7; 250], [vec![7; 200], vec![8], vec![7; 50]].concat());
         let edits = [("a", &new[..], Some(&old[..])), ("c", b"new", Some(b"old"))];
-        let change = encode_edits(edits.into_iter().map(|(name, value, stored)| Edit { name, value, stored }));
+        let change =
+            encode_edits(edits.into_iter().map(|(name, value, stored)| Edit { name, value, stored }), |_, _| {});
         [
             state(&[("a", &old), ("b", b"same"), ("c", b"old")]),
             change,
@@ -204,7 +213,8 @@ mod tests {
 
     #[test]
     fn a_value_without_common_bytes_is_written_whole() {
-        let change = encode_edits([Edit { name: "a", value: &[1; 200], stored: Some(&[2; 200]) }].into_iter());
+        let change =
+            encode_edits([Edit { name: "a", value: &[1; 200], stored: Some(&[2; 200]) }].into_iter(), |_, _| {});
         assert_eq!(change.len(), 205);
         assert_eq!(applied(&state(&[]), &change), Ok(state(&[("a", &[1; 200])])));
     }

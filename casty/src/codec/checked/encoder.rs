@@ -4,6 +4,7 @@ use serde::Serialize;
 use serde::ser::{self, Serializer};
 
 use super::doubt::{Cause, Doubt};
+use super::numbers;
 use crate::codec::schema::{Kind, Node};
 use crate::codec::stack::Floor;
 use crate::codec::write_error::WriteError;
@@ -47,19 +48,17 @@ impl Encoder {
         }
     }
 
-    #[inline]
     fn wide(&mut self, number: u64) {
-        let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
-        match number {
-            ..=0xffff => self.out.extend_from_slice(&[251, a, b]),
-            0x1_0000..=0xffff_ffff => self.out.extend_from_slice(&[252, a, b, c, d]),
-            _ => self.out.extend_from_slice(&[253, a, b, c, d, e, f, g, h]),
-        }
+        let mut room = numbers::Room::default();
+        let end = self.out.len() + numbers::put_unsigned(&mut room, number);
+        // A copy of a fixed length needs no call.
+        self.out.extend_from_slice(&room);
+        self.out.truncate(end);
     }
 
     #[inline]
     fn signed(&mut self, number: i64) {
-        self.unsigned(((number << 1) ^ (number >> 63)).cast_unsigned());
+        self.unsigned(numbers::zigzag(number));
     }
 
     fn unsigned_128(&mut self, number: u128) {
@@ -221,6 +220,21 @@ impl<'e> Serializer for At<'e> {
 
     fn serialize_seq(self, length: Option<usize>) -> Result<Items<'e>> {
         self.items(Kind::Seq, length)
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, values: I) -> Result {
+        let mut values = values.into_iter();
+        let (least, most) = values.size_hint();
+        let Items { encoder, first, .. } = self.items(Kind::Seq, if most == Some(least) { most } else { None })?;
+        let (mut next, mut rest) = match numbers::is_faster(first.kind, least) {
+            true => numbers::write_all(values, first.kind, &mut encoder.out),
+            false => (values.next(), values),
+        };
+        while let Some(value) = next {
+            value.serialize(At { encoder, node: first })?;
+            next = rest.next();
+        }
+        Ok(())
     }
 
     #[inline]

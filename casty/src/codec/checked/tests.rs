@@ -317,3 +317,47 @@ fn a_self_describing_value_has_the_limits_on_nesting_of_other_values() {
     assert!(encode(&value).unwrap_err().is_too_deep());
     handle(|| drop(value));
 }
+
+#[test]
+fn long_lists_of_numbers_have_the_bytes_of_bincode() {
+    fn check<T: Value>(of: fn(u64) -> T) {
+        let edges = (0..64).flat_map(|bit| [1 << bit, (1 << bit) - 1]).chain([250, 251, u64::MAX]);
+        for length in [15, 16, 131, 1_016, 1_017, 5_000] {
+            let list: Vec<T> = edges.clone().cycle().take(length).map(of).collect();
+            assert_eq!(store(&list).unwrap(), encode(&list).unwrap());
+        }
+    }
+    check(|number| number as u8);
+    check(|number| number as u16);
+    check(|number| number as u32);
+    check(|number| number);
+    check(|number| number as i8);
+    check(|number| number as i16);
+    check(|number| number as i32);
+    check(|number| number as i64);
+    check(|number| number as f32);
+    check(|number| number as f64);
+}
+
+#[test]
+fn a_number_of_another_kind_is_checked_in_a_long_list_too() {
+    /// It writes 7 and 255 as bytes, of which only 7 reads back.
+    #[derive(Clone, Debug, PartialEq, Deserialize)]
+    #[serde(transparent)]
+    struct Odd(u64);
+
+    impl Serialize for Odd {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            match self.0 {
+                7 | 255 => serializer.serialize_u8(self.0 as u8),
+                other => serializer.serialize_u64(other),
+            }
+        }
+    }
+    works(Vec::from_iter((0..40).map(Odd)));
+    // Only the first values are decoded without a doubt.
+    for _ in 0..100 {
+        works(Vec::from_iter((240..255).chain(256..270).map(Odd)));
+    }
+    assert!(store(&Vec::from_iter((240..270).map(Odd))).is_err());
+}

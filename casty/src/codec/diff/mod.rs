@@ -55,21 +55,31 @@ fn next_match(old: &[u8], new: &[u8]) -> Option<(usize, usize)> {
     })
 }
 
-/// The number of bytes that are compared at once.
-const BLOCK: usize = 256;
+/// The numbers of bytes that are compared at once. Where a block differs, the next smaller size takes over.
+const BLOCK: usize = 2_048;
+const SMALL_BLOCK: usize = 32;
 
 /// Returns the number of equal bytes at the start.
 fn common_start(a: &[u8], b: &[u8]) -> usize {
-    let blocks = BLOCK * a.as_chunks::<BLOCK>().0.iter().zip(b.as_chunks().0).take_while(|(a, b)| a == b).count();
-    blocks + a[blocks..].iter().zip(&b[blocks..]).take_while(|(a, b)| a == b).count()
+    fn extend<const N: usize>(a: &[u8], b: &[u8], known: usize) -> usize {
+        let pairs = a[known..].as_chunks::<N>().0.iter().zip(b[known..].as_chunks().0);
+        known + N * pairs.take_while(|(a, b)| a == b).count()
+    }
+    let known = extend::<BLOCK>(a, b, 0);
+    let known = extend::<SMALL_BLOCK>(a, b, known);
+    extend::<1>(a, b, known)
 }
 
 /// Returns the number of equal bytes at the end.
 fn common_end(a: &[u8], b: &[u8]) -> usize {
-    let pairs = a.as_rchunks::<BLOCK>().1.iter().rev().zip(b.as_rchunks().1.iter().rev());
-    let blocks = BLOCK * pairs.take_while(|(a, b)| a == b).count();
-    let (a, b) = (&a[..a.len() - blocks], &b[..b.len() - blocks]);
-    blocks + a.iter().rev().zip(b.iter().rev()).take_while(|(a, b)| a == b).count()
+    fn extend<const N: usize>(a: &[u8], b: &[u8], known: usize) -> usize {
+        let a = a[..a.len() - known].as_rchunks::<N>().1.iter().rev();
+        let b = b[..b.len() - known].as_rchunks().1.iter().rev();
+        known + N * a.zip(b).take_while(|(a, b)| a == b).count()
+    }
+    let known = extend::<BLOCK>(a, b, 0);
+    let known = extend::<SMALL_BLOCK>(a, b, known);
+    extend::<1>(a, b, known)
 }
 
 /// Applies splices that are in order and within `bytes`. If none changes the length, no other bytes are touched.

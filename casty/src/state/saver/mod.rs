@@ -1,7 +1,7 @@
 //! Encodes the persistent fields of an actor, and finds those that changed since the last record.
 
 use std::any::type_name;
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::ops::Range;
 
 use serde::Serialize;
@@ -50,6 +50,8 @@ struct Changed {
     name: &'static str,
     /// The place of its value in [`ChangedFields::bytes`].
     value: Range<usize>,
+    /// The only range of the captured value that has changed, if a patch has found it.
+    patched: OnceCell<Range<usize>>,
     flaw: Option<Box<EncodeError>>,
 }
 
@@ -145,7 +147,7 @@ impl Saver<'_> {
             Err(error) if error.is_unsupported => Some(Box::new(error)),
             Err(error) => return Err(error),
         };
-        self.changed.fields.push(Changed { index, name, value, flaw });
+        self.changed.fields.push(Changed { index, name, value, patched: OnceCell::new(), flaw });
         Ok(())
     }
 }
@@ -199,11 +201,12 @@ impl Captured {
             return Ok(Some(self.whole_record()?));
         }
         changed.fields.sort_unstable_by_key(|field| field.name);
-        let change = encode_edits(changed.fields.iter().map(|field| {
+        let edits = changed.fields.iter().map(|field| {
             let stored =
                 self.fields.get(field.index).filter(|old| limits.may_patch && old.is_stored && old.name == field.name);
             Edit { name: field.name, value: changed.value(field), stored: stored.map(|old| &*old.value) }
-        }));
+        });
+        let change = encode_edits(edits, |position, range| _ = changed.fields[position].patched.set(range));
         self.apply(&mut changed, true);
         Ok(Some(change))
     }
@@ -259,13 +262,16 @@ impl Captured {
 
     /// Replaces the captured fields by the changed ones.
     fn apply(&mut self, changed: &mut ChangedFields, is_stored: bool) {
-        for Changed { index, name, value, flaw } in changed.fields.drain(..) {
+        for Changed { index, name, value, patched, flaw } in changed.fields.drain(..) {
             if index >= self.fields.len() {
                 self.fields.resize_with(index + 1, Field::default);
             }
             let (field, value) = (&mut self.fields[index], &changed.bytes[value]);
             if field.value.len() == value.len() {
-                field.value.copy_from_slice(value);
+                // The length is the same, so the bytes behind the range have kept their places.
+                let range = patched.into_inner().unwrap_or(0..value.len());
+                field.value[range.clone()].copy_from_slice(&value[range]);
+                debug_assert!(*field.value == *value);
             } else {
                 field.value = value.into();
             }

@@ -169,7 +169,7 @@ fn entries() -> Vec<Vec<u8>> {
     let sixth = Record { version: 3, change: Some(&snapshot), ..fourth };
     let (old, new) = ([7; 130], [[7; 100].as_slice(), &[8], &[7; 30]].concat());
     let long = whole_values(&fields(&old));
-    let patch = encode_edits([Edit { name: "limit", value: &new, stored: Some(&old) }].into_iter());
+    let patch = encode_edits([Edit { name: "limit", value: &new, stored: Some(&old) }].into_iter(), |_, _| {});
     let patched = [(4, &long), (5, &patch)].map(|(version, change)| Record { version, change: Some(change), ..second });
     let delete = change(&ChangeBytes::Delete);
     let deleted = [Record { version: 6, change: Some(&delete), ..second }];
