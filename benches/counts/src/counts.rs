@@ -24,6 +24,8 @@ struct Row {
     known: Option<f64>,
     unit: Unit,
     load: Load,
+    /// Without a number, the cluster begins with one group.
+    groups: Option<usize>,
     calls: usize,
     /// How many times slower the clock runs. With a normal clock, timers would be most of the work under valgrind.
     slowed: i64,
@@ -45,11 +47,46 @@ const WRITE: Row = Row {
     known: Some(23_000.0),
     unit: Unit::Instructions,
     load: WRITES,
+    groups: None,
     calls: 8_000,
     slowed: 50,
 };
+const ELEMENT: Row = Row {
+    name: "instructions of one changed element of 64 KB",
+    known: Some(900_000.0),
+    load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
+    calls: 60,
+    slowed: 200,
+    ..WRITE
+};
+const KEYED: Row = Row {
+    name: "instructions of a write with a key",
+    known: Some(75_700.0),
+    load: Load { call: Call::Keyed, ..WRITES },
+    ..WRITE
+};
+const POST: Row = Row {
+    name: "instructions of a write and its post",
+    known: Some(136_900.0),
+    load: Load { call: Call::Post, ..WRITES },
+    ..WRITE
+};
+const FLOW: Row = Row {
+    name: "instructions of a flow's first calls",
+    known: Some(370_000.0),
+    load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
+    calls: 256 * flows::CALLS,
+    ..WRITE
+};
+const LOOK_UP: Row = Row {
+    name: "instructions of a look-up among 10,000",
+    known: Some(180_000.0),
+    load: Load { call: Call::LookUp, entities: 10_000, nodes: 1, ..WRITES },
+    calls: 2_000,
+    ..WRITE
+};
 
-const ROWS: [Row; 26] = [
+const ROWS: [Row; 34] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -79,39 +116,16 @@ const ROWS: [Row; 26] = [
         load: Load { call: Call::Read, ..WRITES },
         ..WRITE
     },
-    Row {
-        name: "instructions of one changed element of 64 KB",
-        known: Some(900_000.0),
-        load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
-        calls: 60,
-        slowed: 200,
-        ..WRITE
-    },
-    Row {
-        name: "instructions of a write with a key",
-        known: Some(75_700.0),
-        load: Load { call: Call::Keyed, ..WRITES },
-        ..WRITE
-    },
-    Row {
-        name: "instructions of a write and its post",
-        known: Some(136_900.0),
-        load: Load { call: Call::Post, ..WRITES },
-        ..WRITE
-    },
+    ELEMENT,
+    KEYED,
+    POST,
     Row {
         name: "instructions of a write and its reminder",
         known: Some(136_100.0),
         load: Load { call: Call::Remind, ..WRITES },
         ..WRITE
     },
-    Row {
-        name: "instructions of a flow's first calls",
-        known: Some(370_000.0),
-        load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
-        calls: 256 * flows::CALLS,
-        ..WRITE
-    },
+    FLOW,
     Row {
         name: "instructions of a flow's 200th call",
         known: Some(780_000.0),
@@ -134,6 +148,7 @@ const ROWS: [Row; 26] = [
         load: Load { entities: 50_000, nodes: 1, ..WRITES },
         calls: 0,
         slowed: 1,
+        ..WRITE
     },
     Row {
         name: "instructions of a push, 256 callers",
@@ -189,13 +204,7 @@ const ROWS: [Row; 26] = [
         load: Load { call: Call::Indexed, ..WRITES },
         ..WRITE
     },
-    Row {
-        name: "instructions of a look-up among 10,000",
-        known: Some(180_000.0),
-        load: Load { call: Call::LookUp, entities: 10_000, nodes: 1, ..WRITES },
-        calls: 2_000,
-        ..WRITE
-    },
+    LOOK_UP,
     Row {
         name: "instructions of a look-up among 1,000,000",
         known: Some(183_000.0),
@@ -220,6 +229,26 @@ const ROWS: [Row; 26] = [
         known: Some(60_100.0),
         load: Load { call: Call::Delivered { has_json: true }, ..WRITES },
         ..WRITE
+    },
+    Row { name: "instructions of a changed element, 3 groups", known: None, groups: Some(3), ..ELEMENT },
+    Row { name: "instructions of a write with a key, 3 groups", known: None, groups: Some(3), ..KEYED },
+    Row { name: "instructions of a write and its post, 3 groups", known: None, groups: Some(3), ..POST },
+    Row { name: "instructions of a flow's first calls, 3 groups", known: None, groups: Some(3), ..FLOW },
+    Row { name: "instructions of a look-up, 3 groups", known: None, groups: Some(3), ..LOOK_UP },
+    Row { name: "instructions of a look-up, 12 groups", known: None, groups: Some(12), ..LOOK_UP },
+    Row {
+        name: "instructions of a look-up on 3 nodes",
+        known: None,
+        groups: Some(1),
+        load: Load { nodes: 3, ..LOOK_UP.load },
+        ..LOOK_UP
+    },
+    Row {
+        name: "instructions of a look-up on 3 nodes, 12 groups",
+        known: None,
+        groups: Some(12),
+        load: Load { nodes: 3, ..LOOK_UP.load },
+        ..LOOK_UP
     },
 ];
 
@@ -286,9 +315,9 @@ fn count(number: usize, row: &Row) -> Result<f64, BoxError> {
 
 /// Makes the calls of a row. Prints its count, unless valgrind has it.
 pub fn measure(number: usize) -> Result<(), BoxError> {
-    let Row { unit, load, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
+    let Row { unit, load, groups, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
     on_one_thread(async move {
-        let cluster = Cluster::start(load).await?;
+        let cluster = Cluster::start_with(load, groups).await?;
         probe::slow_down_clock(slowed);
         if unit == Unit::Heap {
             let heap = probe::heap(cluster.create()).await?;

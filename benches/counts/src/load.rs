@@ -176,9 +176,14 @@ pub struct Cluster {
 impl Cluster {
     /// Starts nodes in memory. Their timeouts are long enough for a run under valgrind.
     pub async fn start(load: Load) -> Result<Self, BoxError> {
+        Self::start_with(load, None).await
+    }
+
+    /// Does the same. With a number of groups, the cluster has that many from its start.
+    pub async fn start_with(load: Load, groups: Option<usize>) -> Result<Self, BoxError> {
         let mut nodes: Vec<Node> = Vec::new();
         for number in 1..=load.nodes {
-            let config = NodeConfig::new("127.0.0.1:0")
+            let mut config = NodeConfig::new("127.0.0.1:0")
                 .node_id(format!("node-{number:02}"))
                 .expected_size(load.nodes)
                 .seeds(nodes.first().map(Node::address))
@@ -188,6 +193,9 @@ impl Cluster {
                 .ask_timeout(Duration::from_secs(120))
                 .election_timeout(Duration::from_millis(1_500))
                 .link_timeout(Duration::from_secs(15));
+            if let Some(groups) = groups {
+                config = config.groups(groups);
+            }
             nodes.push(Node::start(config).await?);
         }
         for node in &nodes {

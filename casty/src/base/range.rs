@@ -101,7 +101,8 @@ fn after(prefix: &[u8]) -> Option<Vec<u8>> {
 /// Each layer is read only up to the limits, and the range shrinks to what all layers have covered. So removed rows bound the work too.
 #[derive(Debug)]
 pub struct RangeScan {
-    whole: Span,
+    /// The span before it has first shrunk.
+    whole: Option<Span>,
     /// The part that all layers so far have covered.
     span: Span,
     direction: Direction,
@@ -118,7 +119,7 @@ impl RangeScan {
     /// Begins a scan. The limits always leave room for one row.
     pub(crate) fn new(span: Span, direction: Direction, rows_max: usize, bytes_max: usize) -> Self {
         Self {
-            whole: span.clone(),
+            whole: None,
             span,
             direction,
             rows_max: rows_max.max(1),
@@ -186,6 +187,7 @@ impl RangeScan {
             Direction::Up => Span { from: Vec::new(), until: after(last) },
             Direction::Down => Span { from: last.clone(), until: None },
         };
+        self.whole.get_or_insert_with(|| self.span.clone());
         self.span = std::mem::take(&mut self.span).and(kept);
     }
 
@@ -202,6 +204,7 @@ impl RangeScan {
     }
 
     fn end_at(&mut self, boundary: Vec<u8>) {
+        self.whole.get_or_insert_with(|| self.span.clone());
         match self.direction {
             Direction::Up => self.span.until = Some(boundary),
             Direction::Down => self.span.from = boundary,
@@ -211,8 +214,9 @@ impl RangeScan {
     /// Returns the rows, at most as many as the limits allow.
     pub(crate) fn finish(self) -> Page {
         let Self { whole, span, direction, rows_max, bytes_max, rows, .. } = self;
+        let whole = whole.as_ref().unwrap_or(&span);
         let mut boundary = match direction {
-            _ if span == whole => None,
+            _ if span == *whole => None,
             Direction::Up => span.until.clone(),
             Direction::Down => Some(span.from.clone()),
         };

@@ -21,6 +21,11 @@ impl EntityPath {
     /// Asks the region for a [scan](super::scan) or an [order](super::orders).
     pub(super) async fn order<R: DeserializeOwned>(&self, tag: u32, order: &impl Serialize) -> Result<R, AskFailure> {
         let body = encode(order).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
+        self.encoded_order(tag, body).await
+    }
+
+    /// Does the same with a request that is encoded already.
+    pub(super) async fn encoded_order<R: DeserializeOwned>(&self, tag: u32, body: Vec<u8>) -> Result<R, AskFailure> {
         decode(&self.read(tag, body).await?).map_err(|error| AskFailure::Unknown { reason: error.to_string() })
     }
 

@@ -26,6 +26,9 @@ struct Part {
 /// A scan lets writes pass after this many rows.
 const SCANNED_AT_ONCE: usize = 1_024;
 
+/// A scan looks up this many rows in a row, so that the processor waits for their memory at the same time.
+const FETCHED_TOGETHER: usize = 32;
+
 impl Part {
     fn sorted(&self) -> &BTreeSet<Box<[u8]>> {
         self.sorted.get_or_init(|| self.rows.keys().cloned().collect())
@@ -121,10 +124,22 @@ impl Table {
         let mut rests: Vec<_> = self.parts.iter().map(|part| part.sorted().range::<[u8], _>(from(start))).collect();
         let mut next_of = |place: usize| Some(Reverse((rests[place].next()?, place)));
         let mut firsts: BinaryHeap<_> = (0..self.parts.len()).filter_map(&mut next_of).collect();
-        for _ in 0..SCANNED_AT_ONCE {
-            let Reverse((key, place)) = firsts.pop().filter(|Reverse((key, _))| scan.covers(key))?;
-            scan.offer(key, &self.parts[place].rows[key]);
-            firsts.extend(next_of(place));
+        let mut keys = Vec::with_capacity(FETCHED_TOGETHER);
+        for _ in 0..SCANNED_AT_ONCE / FETCHED_TOGETHER {
+            while keys.len() < FETCHED_TOGETHER
+                && let Some(Reverse((key, place))) = firsts.pop()
+                && scan.covers(key)
+            {
+                keys.push((key, place));
+                firsts.extend(next_of(place));
+            }
+            let rows: Vec<_> = keys.drain(..).map(|(key, place)| (key, &*self.parts[place].rows[key])).collect();
+            for (key, value) in &rows {
+                scan.offer(key, value);
+            }
+            if rows.len() < FETCHED_TOGETHER {
+                return None;
+            }
         }
         firsts.pop().map(|Reverse((key, _))| key.to_vec())
     }

@@ -21,7 +21,8 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Region, RegionParts, Signal};
-use crate::base::{EntityId, NodeKey, ReusableTimeout, disk_wait, label, line, spawn_boxed};
+use crate::base::{EntityId, NodeKey, Page, ReusableTimeout, disk_wait, label, line, spawn_boxed};
+use crate::codec::decode;
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
@@ -42,6 +43,9 @@ const LINGER_YIELDS: usize = 5;
 
 /// After this time, the region does not yield again. Other tasks may take long.
 const LINGER_TIME: Duration = Duration::from_millis(5);
+
+/// How many scans one turn answers itself. Further ones get tasks, so that they do not delay the writes.
+const SCANS_IN_TURN: usize = 32;
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -200,7 +204,7 @@ impl Task {
         };
         self.runner = self.start_runner(leader);
         let rows = self.runner.as_ref().map(|runner| runner.shared().clone());
-        let table = Arc::new(Table { group: parts.group.clone(), rows });
+        let table = Arc::new(Table { types: self.parts.entity_types.clone(), group: parts.group.clone(), rows });
         self.open = Some(OpenRegion::new(
             opening,
             self.search,
@@ -285,8 +289,15 @@ impl Task {
         }
         events.frames.drain(..).for_each(|(from, frame)| self.input(now, Input::Frame(from, frame)));
         let (yields, since) = self.lingering.take().unwrap_or((0, now));
+        let mut scans = 0;
         while let Some(open) = &mut self.open {
             open.end_turn(now, &mut self.ready);
+            if !self.ready.scans.is_empty() {
+                scans += self.ready.scans.len();
+                self.scan(now, scans <= SCANS_IN_TURN);
+                // Answered scans make room for further ones, and all share the next read index.
+                continue;
+            }
             self.gathers_until = self.gathering.holds(now, open.next_records());
             let can_propose = self.proposed.is_none() && self.gathers_until.is_none();
             let lingers = open.expects_more(can_propose) && yields < LINGER_YIELDS && now < since + LINGER_TIME;
@@ -383,7 +394,7 @@ impl Task {
         }
     }
 
-    /// Begins the work that the core has listed, except for loads and answers.
+    /// Begins the work that the core has listed, except for scans, loads and answers.
     fn carry_out(&mut self) {
         if let Some(batch) = self.ready.proposal.take() {
             self.propose(batch);
@@ -399,19 +410,6 @@ impl Task {
             self.region.input_after(self.epoch, async move {
                 let saved = AssertUnwindSafe(location.store.save(&location.key, revision, row)).catch_unwind().await;
                 Input::Saved(cell, saved.unwrap_or_else(|_| Err(SaveError::Unknown(location.panicked()))))
-            });
-        }
-        for (id, query) in self.ready.scans.drain(..) {
-            let parts = self.parts.clone();
-            let has_threads = parts.system.env().handler_threads().is_some();
-            let needs_thread = has_threads && (parts.state.reads_slowly() || !scan::is_small(&query));
-            let now = parts.system.env().now();
-            let answer = move || {
-                scan::answer(parts.group.id(), &parts.state, &parts.entity_types, id.session.entity_type, &query, now)
-            };
-            self.region.input_after(self.epoch, async move {
-                let outcome = if needs_thread { spawn_blocking(answer).await } else { Ok(answer()) };
-                Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
             });
         }
         if let Some(leader) = self.ready.confirm.take() {
@@ -433,16 +431,47 @@ impl Task {
         }
     }
 
+    /// Answers the listed scans. Those that may take long get a thread.
+    fn scan(&mut self, now: Instant, has_time: bool) {
+        let has_threads = self.parts.system.env().handler_threads().is_some();
+        let time = self.parts.system.env().now();
+        for (id, query) in std::mem::take(&mut self.ready.scans) {
+            let query = decode(&query);
+            let is_quick = query.as_ref().is_ok_and(scan::is_small) && !self.parts.state.reads_slowly();
+            let parts = self.parts.clone();
+            let answer = move || {
+                scan::answer(parts.group.id(), &parts.state, &parts.entity_types, id.session.entity_type, query, time)
+            };
+            if is_quick && has_time {
+                self.input(now, Input::Scanned(id, answer()));
+                continue;
+            }
+            self.region.input_after(self.epoch, async move {
+                let outcome = if has_threads && !is_quick { spawn_blocking(answer).await } else { Ok(answer()) };
+                Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
+            });
+        }
+    }
+
     /// Reads the row of an entity. If that has to wait for a database or a disk, another task does it.
-    fn load(&mut self, now: Instant, starting: Box<Starting>) {
+    fn load(&mut self, now: Instant, mut starting: Box<Starting>) {
+        let own = starting.run.layout().map_or(u32::MAX, |layout| layout.version);
+        let variants = self.parts.entity_types.variants_after(starting.entity_type, own);
         if let Some(location) = starting.location.clone() {
             return self.region.input_after(self.epoch, async move {
                 let loaded = AssertUnwindSafe(location.store.load(&location.key)).catch_unwind().await;
                 let loaded = loaded.unwrap_or_else(|_| Err(location.panicked()));
+                if let (Ok((_, stored)), Some(variants)) = (&loaded, variants)
+                    && let Some(state) = &stored.row().state
+                {
+                    let no_maps = |_, _| Ok(Page::default());
+                    starting.need = variants.need_of(state, &stored.row().events, &no_maps).unwrap_or(None);
+                }
                 Input::Loaded(starting, loaded.map_or_else(Loaded::Failed, |row| Loaded::External(Box::new(row))))
             });
         }
-        if !self.parts.state.reads_slowly() {
+        // The search for variants may read whole maps.
+        if !self.parts.state.reads_slowly() && variants.is_none() {
             let loaded = read_row(&self.parts.state, starting.entity_type, &starting.id);
             return self.input(now, Input::Loaded(starting, loaded));
         }
@@ -460,10 +489,17 @@ impl Task {
                     let row = RowName { space: Space::Indexed, entity_type, entity: id.clone(), name: Bytes::new() };
                     let _ = table.entity_row(&row);
                 }
-                read_row(&table, entity_type, &id)
+                let loaded = read_row(&table, entity_type, &id);
+                let (Loaded::Row(row), Some(variants)) = (&loaded, variants) else { return (loaded, None) };
+                match table.need_of(entity_type, id.as_str(), row, &variants) {
+                    Ok(need) => (loaded, need),
+                    Err(error) => (Loaded::Failed(format!("cannot read the maps of `{}`: {error}", label(&id))), None),
+                }
             };
             let loaded = if has_threads { spawn_blocking(read).await } else { Ok(read()) };
-            Input::Loaded(starting, loaded.unwrap_or(Loaded::Unreadable))
+            let (loaded, need) = loaded.unwrap_or((Loaded::Unreadable, None));
+            starting.need = need;
+            Input::Loaded(starting, loaded)
         });
     }
 
