@@ -34,7 +34,7 @@ pub use self::bincode::Bincode;
 pub(crate) use self::checked::{Doubt, Format, Use, encode_checked, encode_value};
 #[cfg(feature = "export")]
 pub(crate) use self::schema::Outline;
-pub(crate) use self::schema::{Fit, Schema};
+pub(crate) use self::schema::{Fit, NewVariants, Schema};
 pub use shape::Shape;
 pub use tag::{tag, tag_of_version};
 

@@ -74,6 +74,9 @@ impl ActorContract {
                 Some(now) if before.fits(now, Fit::Exchanges, have_schemas) => {
                     add(format!("`{name}` of version {version} or its reply has other optional fields"), false);
                 }
+                Some(now) if before.fits(now, Fit::Grows, have_schemas) => {
+                    add(format!("`{name}` of version {version} or its reply has new variants"), false);
+                }
                 Some(now) => {
                     let what = format!(
                         "`{name}` of version {version} was `{} -> {}` and is `{} -> {}`: raise its version, and keep a handler for this one",

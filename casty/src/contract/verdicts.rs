@@ -8,7 +8,7 @@ use super::{ActorContract, Contract};
 use crate::base::list;
 use crate::codec::Fit;
 use crate::state::split_name;
-use crate::state::{Reader, Schemas, StateMismatch};
+use crate::state::{Gained, Reader, Schemas, StateMismatch};
 
 /// Whether a deploy can be undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +20,9 @@ pub enum Reversibility {
     OneWay,
     /// The change is reversible if it is split into two deploys.
     TwoDeploys,
+    /// An enum has a new variant. The deploy is reversible until a stored value uses that variant. After a later rollback, only the entities
+    /// with such a value wait for the later program, and they lose nothing.
+    UntilUsed,
 }
 
 impl fmt::Display for Reversibility {
@@ -28,6 +31,7 @@ impl fmt::Display for Reversibility {
             Self::Reversible => "reversible",
             Self::OneWay => "one-way",
             Self::TwoDeploys => "two deploys",
+            Self::UntilUsed => "until used",
         })
     }
 }
@@ -54,7 +58,8 @@ impl Contract {
     /// Returns for each edit from this contract to a `later` one whether its deploy can be undone.
     ///
     /// An edit that cannot be deployed at all has no verdict: [`changes_to`](Self::changes_to) says that it breaks. The verdicts hold for a
-    /// cluster that has risen to the level of casty 0.1.2. Below it, each new version of a state is one-way.
+    /// cluster that has risen to the level of casty 0.1.2. Below it, each new version of a state is one-way. [`Reversibility::UntilUsed`]
+    /// needs the level of 0.1.3.
     pub fn verdicts_to(&self, later: &Self) -> Vec<DeployVerdict> {
         let mut verdicts = Vec::new();
         let removed = self.actors.keys().filter(|name| !later.actors.contains_key(*name));
@@ -101,7 +106,12 @@ impl ActorContract {
                     Reversibility::Reversible,
                     format!("it now handles `{name}` of version {version}. After a rollback, stored messages of this kind wait."),
                 )),
-                Some(before) if before.fits(now, Fit::Same, have_schemas) || !before.fits(now, Fit::Exchanges, have_schemas) => None,
+                Some(before) if before.fits(now, Fit::Same, have_schemas) => None,
+                Some(before) if before.fits(now, Fit::Grows, have_schemas) => Some((
+                    Reversibility::TwoDeploys,
+                    format!("`{name}` or its reply has a new variant, which the earlier program cannot read. Send it only while all programs have it."),
+                )),
+                Some(before) if !before.fits(now, Fit::Exchanges, have_schemas) => None,
                 Some(before) if Fit::Same.holds_for_message(&before.message_shape, &now.message_shape) => Some((
                     Reversibility::Reversible,
                     format!("the reply to `{name}` has other optional fields. Each program ignores those that it lacks."),
@@ -154,6 +164,10 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
     let (before, now) = (earlier.shape.version, later.shape.version);
     let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
     if is_undo(earlier, later) {
+        if let Some(variants) = new_variants(later, earlier) {
+            let reason = format!("version {now} returns. The entities that use {variants} wait for version {before}.");
+            return Some((Reversibility::UntilUsed, reason));
+        }
         return Some((
             Reversibility::Reversible,
             format!("version {now} returns, and keeps the values of version {before}."),
@@ -171,19 +185,43 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
     let mut added: Vec<_> = added.map(|field| format!("`{}`", split_name(field).0)).collect();
     // A map has two names in a shape.
     added.dedup();
+    let variants = new_variants(earlier, later);
+    let has_new_fields = !added.is_empty();
+    added.extend(variants.clone());
     let names = if added.is_empty() { "no field".to_owned() } else { list(&added, "and") };
     if later.back_to.is_some_and(|back_to| back_to <= before) {
+        if variants.is_some() {
+            let mut reason = format!(
+                "version {now} adds {names}. It can be undone until a stored value uses a new variant. Afterwards, only the entities with such a value wait for version {now}."
+            );
+            if has_new_fields {
+                reason += &format!(" Version {before} keeps the new fields, and does not update them.");
+            }
+            return Some((Reversibility::UntilUsed, reason));
+        }
         let reason =
             format!("version {now} adds {names}. Version {before} keeps the new values, and does not update them.");
         return Some((Reversibility::Reversible, reason));
     }
     let reason = match obstacle(earlier, later, &schemas) {
         Some(edit) => format!("version {now} {edit}. A return needs a backup."),
+        None if variants.is_some() && !has_new_fields => {
+            format!(
+                "version {now} only adds {names}. Write `back_to = {before}` to allow a return until a stored value uses that."
+            )
+        }
         None => {
             format!("version {now} only adds {names}. Write `back_to = {before}` if version {before} may ignore that.")
         }
     };
     Some((Reversibility::OneWay, reason))
+}
+
+/// Returns the variants that the stored values have gained, as a part of a sentence.
+fn new_variants(earlier: &Reader, later: &Reader) -> Option<String> {
+    let gained = Gained::between(&earlier.schema, &later.schema)?;
+    let names: Vec<_> = gained.names.iter().map(|name| format!("`{name}`")).collect();
+    Some(format!("the {} {}", if names.len() == 1 { "variant" } else { "variants" }, list(&names, "and")))
 }
 
 /// Returns the edit for which the macro or a node would refuse a `back_to` with the earlier version.

@@ -39,7 +39,7 @@ pub(crate) struct AnnouncedProgram {
 pub(crate) enum Lack {
     /// It cannot run the entity type.
     Type,
-    /// The entity is stored in this version.
+    /// The entity needs this version, or is best run by it.
     Version(u32),
     /// The message has this tag.
     Handler(u32),

@@ -49,7 +49,7 @@ impl StoredMessage {
         };
         let format = Format::of(message.shape);
         if format.reads_message(&self.schema) {
-            return Ok(tag);
+            return if format.lacks_variant_in(&self.schema, &self.body) { Err(Refusal::NewVariant) } else { Ok(tag) };
         }
         Err(Refusal::MessageChanged(Box::new(ChangedMessage {
             message: label(&self.wire_name()).to_string(),

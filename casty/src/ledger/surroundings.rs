@@ -42,6 +42,11 @@ pub(crate) trait GroupView: Send + Sync {
         0
     }
 
+    /// Returns the id under which the table has the index that has this id in the program.
+    fn index_id(&self, id: u64) -> u64 {
+        id
+    }
+
     /// Counts a run of the flow with this wire name.
     fn count_run(&self, _flow: &'static str, _event: RunEvent) {}
 }

@@ -29,10 +29,15 @@ pub struct IndexOf {
 }
 
 impl IndexOf {
-    /// Returns the number under which tables have the index. With another type of values, it is a new index.
+    /// Returns the number under which tables have the index. With another type of values, it is a new index, unless it is
+    /// [kept](mod@super::kept_indexes).
     pub(crate) fn id(&self) -> u64 {
-        stable_hash_parts(&[self.name.as_bytes(), (self.describe)().as_bytes()])
+        id_of_index(self.name, &(self.describe)())
     }
+}
+
+pub(super) fn id_of_index(name: &str, described: &str) -> u64 {
+    stable_hash_parts(&[name.as_bytes(), described.as_bytes()])
 }
 
 impl<A, T> Index<A, T> {

@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::declared::{INDEX, KEYS, VALUES, split_name};
+use super::key_type::{KeyType, SORTED};
 use super::{Declared, Layout};
 use crate::base::CollectTree;
 use crate::base::stable_hash;
-use crate::codec::Fit;
+use crate::codec::{Fit, NewVariants};
 
 /// The shape of the state that one version of a program stores: the fingerprints of its fields and of its events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -280,8 +281,7 @@ impl Reader {
         let keys = declared.maps.iter().map(|map| (format!("{}{KEYS}", map.name), map.key));
         let indexes = declared.indexes.iter().map(|index| (format!("{INDEX}{})", index.name), index.describe));
         for (name, describe) in keys.chain(indexes) {
-            // This is no schema, so only the same text fits it.
-            let text = format!("sorted {}", describe());
+            let text = format!("{SORTED}{}", describe());
             self.shape.fields.insert(name.clone(), stable_hash(text.as_bytes()));
             self.schema.fields.insert(name, text);
         }
@@ -397,17 +397,18 @@ impl Reader {
         Ok(())
     }
 
-    /// Checks that a program with an older shape could run the state of this one: all that it knows must be unchanged.
+    /// Checks that a program with an older shape could run the state of this one: all that it knows must be unchanged, except for new
+    /// variants.
     pub(crate) fn check_keeper(&self, keeper: &StateShape, schema: Option<&StateSchema>) -> Result<(), StateMismatch> {
         let stored = keeper.version;
         let version = self.shape.version;
         // A keeper builds its own indexes again.
         for field in keeper.fields.keys().filter(|field| !field.starts_with(INDEX)) {
-            if !self.field(field).fits(Fit::Same, Type::field(keeper, schema, field)) {
+            if !self.field(field).is_kept_by(Type::field(keeper, schema, field)) {
                 return Err(StateMismatch::BackToField { field: field.clone(), stored, version });
             }
         }
-        if !self.events().fits(Fit::Same, Type::events(keeper, schema)) {
+        if !self.events().is_kept_by(Type::events(keeper, schema)) {
             return Err(StateMismatch::BackToEvents { stored, version });
         }
         Ok(())
@@ -448,9 +449,21 @@ impl<'a> Type<'a> {
         others.find(|other| other.fingerprint == self.fingerprint && other.schema.is_some()).unwrap_or(self)
     }
 
+    /// Returns whether a program with the `earlier` type reads each value of this one, or can tell that it has a new variant.
+    fn is_kept_by(self, earlier: Self) -> bool {
+        let finds_variants = |(earlier, later): (&String, &String)| match KeyType::parse(earlier) {
+            Some(key) => key.is_known(),
+            None => NewVariants::between(earlier, later).is_some_and(|variants| variants.can_be_found()),
+        };
+        self.fits(Fit::Same, earlier)
+            || self.fits(Fit::Grows, earlier) && earlier.schema.zip(self.schema).is_some_and(finds_variants)
+    }
+
     fn fits(self, fit: Fit, earlier: Self) -> bool {
         match (earlier.schema, self.schema) {
-            (Some(earlier), Some(later)) => fit.holds(earlier, later),
+            (Some(earlier), Some(later)) => {
+                fit.holds(earlier, later) || fit != Fit::Same && KeyType::gained(earlier, later).is_some()
+            }
             _ => earlier.fingerprint == self.fingerprint,
         }
     }

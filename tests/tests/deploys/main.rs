@@ -8,3 +8,4 @@ mod health;
 mod keepers;
 mod recipes;
 mod rollouts;
+mod variants;

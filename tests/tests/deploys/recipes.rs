@@ -203,7 +203,7 @@ async fn in_two_steps([first, knows, uses]: [Program; 3], edit: &str) -> String 
 #[tokio::test]
 async fn a_new_event() {
     let programs = [Program::of::<Logged>(), Program::of::<KnowsRefunds>(), Program::of::<Refunds>()];
-    assert_eq!(in_two_steps(programs, "changes the events").await, "2");
+    assert_eq!(in_two_steps(programs, "converts the events of version 1").await, "2");
 }
 
 #[message]

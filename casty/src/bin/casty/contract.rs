@@ -16,7 +16,7 @@ pub(crate) struct Options {
     old: PathBuf,
     /// The later contract
     new: PathBuf,
-    /// Also exit with 1 if the deploy of a change is one-way, or needs two deploys
+    /// Also exit with 1 if the deploy of a change is one-way, needs two deploys, or adds a variant
     #[arg(long)]
     reversible: bool,
 }

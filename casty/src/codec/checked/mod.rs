@@ -9,6 +9,7 @@
 
 mod doubt;
 mod encoder;
+mod numbers;
 mod samples;
 #[cfg(test)]
 mod tests;
@@ -32,7 +33,7 @@ use super::sandbox::{Purpose, Sandbox};
 use super::schema::Kind;
 use super::stack::{self, Floor};
 use super::write_error::WriteError;
-use super::{EncodeError, Fit, Shape};
+use super::{EncodeError, Fit, NewVariants, Shape};
 use crate::base::StableMap;
 
 /// Appends `value` to `out`, unless it would not read back.
@@ -157,9 +158,15 @@ impl Format {
         self.schema.get_or_init(|| self.shape.schema().to_string())
     }
 
-    /// Returns whether values that were stored with this schema can be read.
+    /// Returns whether values that were stored with this schema can be read, unless they [have a new variant](Self::lacks_variant_in).
     pub(crate) fn reads(&self, stored: &str) -> bool {
         [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds(stored, self.schema()))
+            || Fit::Grows.holds(self.schema(), stored)
+    }
+
+    /// Returns whether a value that was stored with a fitting schema has a variant that this type lacks.
+    pub(crate) fn lacks_variant_in(&self, stored: &str, value: &[u8]) -> bool {
+        NewVariants::between(self.schema(), stored).is_some_and(|variants| variants.occur_in(value))
     }
 
     /// Returns whether the values that a run has stored with this schema can be read. Their types may have had other names and variants.
@@ -172,9 +179,10 @@ impl Format {
         self.hash_table.as_deref()
     }
 
-    /// Returns whether messages that were stored with this schema can be read. Their Rust type may have had another name.
+    /// Returns whether messages that were stored with this schema can be read. Their Rust type may have had another name, and more variants.
     pub(crate) fn reads_message(&self, stored: &str) -> bool {
         [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds_for_message(stored, self.schema()))
+            || Fit::Grows.holds_for_message(self.schema(), stored)
     }
 
     /// Checks that this program accepts the bytes of a message or a reply. That is not required of a value that is only sent.

@@ -3,11 +3,13 @@
 use super::{Kind, Node, Part, Schema, Slot};
 use crate::base::StableMap;
 
-/// How well two types must fit. They differ only inside self-describing values.
+/// How well two types must fit. Outside of self-describing values, they differ only by variants at the ends of enums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     /// Nothing has changed.
     Same,
+    /// Nothing has changed, except that the later type may have more variants.
+    Grows,
     /// The later type reads every value of the earlier one, and drops nothing. It may have more optional fields, and more variants.
     Reads,
     /// Each type reads every value of the other one, and ignores the fields that it lacks.
@@ -59,7 +61,8 @@ impl Fit {
     }
 
     fn holds_for(self, earlier: &Schema, later: &Schema) -> bool {
-        self.reads(later, earlier, Names::All) && (self == Self::Reads || self.reads(earlier, later, Names::All))
+        let forward = if self == Self::Grows { Self::Reads } else { self };
+        forward.reads(later, earlier, Names::All) && (self == Self::Reads || self.reads(earlier, later, Names::All))
     }
 
     fn reads(self, reader: &Schema, writer: &Schema, names: Names) -> bool {
@@ -84,11 +87,12 @@ impl Fit {
         if kind(reader) != kind(writer) || reader.accepts != writer.accepts {
             return None;
         }
-        let may_grow = names == Names::OfParts && reader.kind == Kind::Enum;
+        let may_grow = reader.kind == Kind::Enum && (names == Names::OfParts || self == Self::Grows);
+        let has_grown = reader.kind == Kind::Enum && self == Self::Reads && reader.parts.len() > writer.parts.len();
         if !is_described || !matches!(kind(reader), Kind::Struct | Kind::Enum) {
             let pairs = reader.parts.iter().zip(&writer.parts);
             let fits = (reader.name == writer.name || names == Names::OfParts)
-                && (reader.parts.len() == writer.parts.len() || may_grow)
+                && (reader.parts.len() == writer.parts.len() || may_grow || has_grown)
                 && pairs.clone().all(|(ours, theirs)| ours.names.is_empty() || share_a_name(ours, theirs));
             return fits.then(|| pairs.map(|(ours, theirs)| (ours.slot, theirs.slot)).collect());
         }
@@ -118,6 +122,27 @@ impl Schema {
     }
 }
 
-fn share_a_name(one: &Part, other: &Part) -> bool {
+/// Returns the enums that two fitting types have at the same places, and whether they are inside a self-describing value.
+pub(super) fn pairs_of_enums<'a>(reader: &'a Schema, writer: &'a Schema) -> Vec<(&'a Node, &'a Node, bool)> {
+    let mut enums = Vec::new();
+    let mut open = vec![(0, 0, false)];
+    let mut seen = StableMap::default();
+    while let Some(pair @ (ours, theirs, is_described)) = open.pop() {
+        let ours = &reader.nodes[ours];
+        let theirs = &writer.nodes[theirs];
+        if seen.insert(pair, ()).is_none()
+            && let Some(parts) = Fit::Exchanges.parts(ours, theirs, is_described, Names::OfParts)
+        {
+            if ours.kind == Kind::Enum {
+                enums.push((ours, theirs, is_described));
+            }
+            let is_described = is_described || ours.kind == Kind::Described;
+            open.extend(parts.into_iter().map(|(ours, theirs)| (ours, theirs, is_described)));
+        }
+    }
+    enums
+}
+
+pub(super) fn share_a_name(one: &Part, other: &Part) -> bool {
     one.names.iter().any(|name| other.is_named(name))
 }

@@ -15,6 +15,7 @@ mod samples;
 mod tests;
 mod text;
 mod tracer;
+mod variants;
 
 use serde::de::DeserializeOwned;
 
@@ -22,6 +23,7 @@ pub(crate) use self::compare::Fit;
 #[cfg(feature = "export")]
 pub(crate) use self::outline::Outline;
 pub(super) use self::samples::Sample;
+pub(crate) use self::variants::NewVariants;
 
 /// The index of a [`Node`] in its schema.
 pub(super) type Slot = usize;

@@ -35,6 +35,7 @@ pub(super) struct OnNode {
 /// The table of a group, as the cells of one epoch use it. They hold it weakly, because a handler can outlast its node.
 pub(super) struct Table {
     pub(super) group: Arc<Group>,
+    pub(super) types: EntityTypes,
     /// `None` if the store cannot list its rows.
     pub(super) rows: Option<Arc<runner::Shared>>,
 }
@@ -95,6 +96,7 @@ impl Surroundings for OnNode {
 
     fn meets_newer(&self, starting: &Starting, version: u32) {
         self.types().newer_rows().add(self.region.group(), starting.entity_type, version, &starting.id);
+        self.types().newer_rows().note_need(self.region.group(), starting.entity_type, &starting.id, starting.need);
     }
 
     fn belongs_to_run(&self, row: &RowName) -> bool {
@@ -193,6 +195,12 @@ impl GroupView for CellHost {
         let table = self.table.as_ref().ok_or(NoTable::InDatabase)?;
         let table = table.upgrade().ok_or(NoTable::NotLeading)?;
         Ok(table.rows.clone().ok_or(NoTable::Unlisted)?)
+    }
+
+    fn index_id(&self, id: u64) -> u64 {
+        // Without a table, no record is committed.
+        let table = self.table.as_ref().and_then(Weak::upgrade);
+        table.map_or(id, |table| table.types.index_id(self.entity_type, id))
     }
 
     fn map_bytes_max(&self) -> u64 {

@@ -1,5 +1,6 @@
 //! The entity types that the meta group has declared for the cluster.
 
+mod variants;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ use crate::base::{Level, StableMap, label, line};
 use crate::cell::EntityType;
 use crate::codec::tag;
 use crate::ledger::FlowOf;
-use crate::state::{Reader, Schemas, Standing, StateMismatch, StateShape};
+use crate::state::{Reader, Schemas, Standing, StateMismatch, StateShape, Variants, kept_indexes};
 
 /// The most entity types of a cluster, including singletons. Entity types are never removed: they stay in the memory
 /// of every node and in every snapshot of the meta group, and each region iterates over all singletons.
@@ -88,13 +89,18 @@ struct Declared {
     support: Support,
     /// The `back_to` of each version that has one.
     back_to: BTreeMap<u32, u32>,
+    /// The level from which the cluster stores the `back_to` of this program.
+    level_of_back_to: u16,
+    variants: Option<Arc<Variants>>,
+    /// The ids that tables use for the indexes whose enums have gained variants.
+    kept_indexes: BTreeMap<u64, u64>,
 }
 
 impl Declared {
     /// Returns whether a cluster at this level could store the `back_to` of a program, and has not.
     fn lacks_back_to(&self, run: &dyn EntityType, level: u16) -> bool {
         let Some((ours, layout)) = run.back_to().zip(run.layout()) else { return false };
-        level >= Level::BACK_TO && self.back_to.get(&layout.version).is_none_or(|stored| *stored > ours)
+        level >= self.level_of_back_to && self.back_to.get(&layout.version).is_none_or(|stored| *stored > ours)
     }
 }
 
@@ -246,6 +252,7 @@ impl EntityTypes {
         let earlier = std::mem::replace(&mut *self.choices.write(), choices);
         for known in self.declared.write().values_mut() {
             known.support = self.support(&known.declaration);
+            known.level_of_back_to = self.level_of_back_to(&known.declaration);
         }
         earlier
     }
@@ -292,7 +299,15 @@ impl EntityTypes {
                 let support = self.support(&declaration);
                 warn(&declaration, &support);
                 let back_to = declared.remove(&tag).map(|known| known.back_to).unwrap_or_default();
-                declared.insert(tag, Declared { declaration, support, back_to });
+                let known = Declared {
+                    level_of_back_to: self.level_of_back_to(&declaration),
+                    variants: Variants::of(&declaration.schemas, &back_to).map(Arc::new),
+                    kept_indexes: kept_indexes(&declaration.schemas),
+                    declaration,
+                    support,
+                    back_to,
+                };
+                declared.insert(tag, known);
                 self.learned.send_replace(());
             }
         }
@@ -304,7 +319,13 @@ impl EntityTypes {
         let mut extended = stored.clone();
         let reader = self.runner(stored).and_then(<dyn EntityType>::reader);
         let standing = compare(reader.as_ref(), stored)?;
-        if let Some(Reader { shape, schema, .. }) = reader {
+        if let Some(mut reader) = reader {
+            if let (Standing::Newer, Some(previous)) = (standing, stored.state.last())
+                && self.level.load(Ordering::Relaxed) >= Level::VARIANTS
+            {
+                reader.keep_indexes(previous.version, &stored.schemas);
+            }
+            let Reader { shape, schema, .. } = reader;
             if with_schemas {
                 extended.schemas.entry(shape.version).or_insert(schema);
             }

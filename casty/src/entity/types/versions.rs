@@ -1,10 +1,12 @@
 //! The versions of each entity type's state, and which programs may run them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::{Declared, EntityTypes, Support};
 use crate::base::{CollectTree, NodeKey};
 use crate::entity::programs::{ActorOutline, Outline};
+use crate::state::Variants;
 
 /// The versions that an entity type has had.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,6 +15,8 @@ pub(crate) struct Versions {
     pub(crate) name: String,
     /// For each version: the oldest version whose programs can run it. That is its `back_to`, or else the version itself.
     pub(crate) needs: BTreeMap<u32, u32>,
+    /// The versions that single entities need beyond that, because they use new variants.
+    pub(crate) with_variants: BTreeSet<u32>,
     pub(crate) has_events: bool,
     pub(crate) is_in_database: bool,
 }
@@ -21,6 +25,11 @@ impl Versions {
     /// Returns whether a program with one version can run entities that are stored in another one.
     pub(crate) fn runs(&self, program: u32, stored: u32) -> bool {
         program >= self.needs.get(&stored).copied().unwrap_or(stored)
+    }
+
+    /// Returns the first version up to `newer` with variants that a program lacks.
+    pub(crate) fn lacked_variants(&self, program: u32, newer: u32) -> Option<u32> {
+        self.with_variants.iter().copied().find(|version| program < *version && *version <= newer)
     }
 
     /// Returns the versions that are newer than this one.
@@ -36,29 +45,28 @@ impl EntityTypes {
             && known.back_to.get(&version).is_none_or(|stored| *stored > back_to)
         {
             known.back_to.insert(version, back_to);
+            known.variants = Variants::of(&known.declaration.schemas, &known.back_to).map(Arc::new);
             self.learned.send_replace(());
         }
     }
 
-    /// Returns whether a program with one version may run entities of a newer one, and keep the fields that it does not know.
-    pub(crate) fn keeps(&self, entity_type: u32, program: u32, stored: u32) -> bool {
-        program >= self.needed_version(entity_type, stored)
-    }
-
-    /// Returns the oldest version whose programs can run entities that are stored in this one.
+    /// Returns the oldest version whose programs can run all entities that are stored in this one, and keep the fields that they do not know.
     pub(crate) fn needed_version(&self, entity_type: u32, stored: u32) -> u32 {
         let declared = self.declared.read();
-        declared.get(&entity_type).and_then(|known| known.back_to.get(&stored)).copied().unwrap_or(stored)
+        let Some(known) = declared.get(&entity_type) else { return stored };
+        let for_variants = known.variants.as_ref().and_then(|variants| variants.needed_at_most(stored));
+        for_variants.or(known.back_to.get(&stored).copied()).unwrap_or(stored)
     }
 
     /// Returns the types that have had several versions.
     pub(crate) fn with_versions(&self) -> Vec<Versions> {
-        let versions = |(&tag, Declared { declaration, back_to, .. }): (&u32, &Declared)| {
+        let versions = |(&tag, Declared { declaration, back_to, variants, .. }): (&u32, &Declared)| {
             let needs = |version| (version, back_to.get(&version).copied().unwrap_or(version));
             Versions {
                 tag,
                 name: declaration.name.clone(),
                 needs: declaration.state.iter().map(|shape| needs(shape.version)).collect_tree(),
+                with_variants: variants.iter().flat_map(|it| it.versions()).collect_tree(),
                 has_events: declaration.state.last().is_some_and(|shape| shape.events.is_some()),
                 is_in_database: declaration.store.is_some(),
             }
@@ -80,7 +88,9 @@ impl EntityTypes {
             // A node that restarts has announced nothing, and may return with the older program.
             let Some(staying) = planned.iter().filter_map(version_of).max() else { return false };
             let serving = voters.iter().filter(|node| **node == me || self.programs.serves(**node));
-            serving.filter_map(version_of).any(|version| !of.runs(staying, version))
+            serving
+                .filter_map(version_of)
+                .any(|version| !of.runs(staying, version) || of.lacked_variants(staying, version).is_some())
         })
     }
 

@@ -211,7 +211,12 @@ impl Ledger {
     fn flow_of(&self, run: &Resumed) -> Result<&'static FlowOf, Refusal> {
         let tag = run.message.tag();
         // The arguments of a run may change like the values of its steps.
-        let is_readable = |message: &MessageOf| Format::of(message.shape).reads_value(&run.message.schema);
+        let is_readable = |message: &MessageOf| {
+            let format = Format::of(message.shape);
+            let stored = &run.message.schema;
+            stored == format.schema()
+                || format.reads_value(stored) && !format.lacks_variant_in(stored, &run.message.body)
+        };
         if !self.handlers.with_tag(tag).is_some_and(is_readable) {
             self.handlers.tag_of(&run.message)?;
         }

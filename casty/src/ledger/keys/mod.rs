@@ -81,8 +81,7 @@ impl Ledger {
             return Err(Rule::Keep { max_days: KEEP_MAX.as_secs() / 86_400 }.into());
         }
         let Some(row) = self.row(Space::Keys, &guard.key)? else {
-            let id = self.id_of(&[b"key", guard.key.as_bytes(), &guard.fingerprint.to_le_bytes()]);
-            let trigger = Trigger::Key(id, guard.clone());
+            let trigger = Trigger::Key(guard.clone());
             // The operation that closes this guard has the reply, so it is made after the handler.
             return Ok(Verdict::Run(Opening { tag: guard.tag, body: guard.message.clone(), closing: None, trigger }));
         };
@@ -93,7 +92,8 @@ impl Ledger {
             return Err(Refusal::KeyReused);
         }
         let message = self.handlers.with_tag(guard.tag);
-        if message.is_some_and(|message| Format::of(message.reply).reads(&first.schema)) {
+        let format = message.map(|message| Format::of(message.reply));
+        if format.is_some_and(|it| it.reads(&first.schema) && !it.lacks_variant_in(&first.schema, &first.reply)) {
             Ok(Verdict::Closed(Closed::Reply(first.reply)))
         } else {
             Ok(Verdict::Closed(Closed::UnreadableReply { key: guard.key.clone(), schema: first.schema }))
@@ -118,7 +118,7 @@ impl Ledger {
 
     /// Closes the guard of a key with the row that has this reply.
     pub(super) fn seal_key(&mut self, reply: &[u8], now: &dyn Fn() -> SystemTime) -> Result<(), Refusal> {
-        let Some(Trigger::Key(_, guard)) = self.trigger() else { return Ok(()) };
+        let Some(Trigger::Key(guard)) = self.trigger() else { return Ok(()) };
         Refusal::check_size(Payload::Reply, reply.len(), KEYED_REPLY_BYTES_MAX)?;
         let schema = self.handlers.schema_of_reply(guard.tag, reply)?.to_owned();
         let reply = Bytes::copy_from_slice(reply);
@@ -136,7 +136,7 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
     let rows = operations.iter().filter_map(Operation::row).filter(|(space, ..)| *space == Space::Keys);
     let changed: Vec<_> = rows.map(|(_, name, content)| (&**name, content.is_some())).collect();
     match trigger {
-        Some(Trigger::Key(_, guard)) => assert_eq!(changed, [(guard.key.as_bytes(), true)], "a key stays open"),
+        Some(Trigger::Key(guard)) => assert_eq!(changed, [(guard.key.as_bytes(), true)], "a key stays open"),
         _ => assert!(changed.is_empty(), "a request without a key changes one"),
     }
 }

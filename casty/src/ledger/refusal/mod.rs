@@ -50,6 +50,13 @@ pub(crate) enum Refusal {
     NoHandler(Box<MissingHandler>),
     #[error(transparent)]
     MessageChanged(Box<ChangedMessage>),
+    /// A stored message, or a value of a run.
+    #[error("a stored value has a variant that this program lacks; deploy the program with that variant again")]
+    NewVariant,
+    #[error(
+        "cannot run `{entity}`: it uses a variant that version {version} has added, and its node has an older one; deploy version {version}"
+    )]
+    EntityWithNewVariant { entity: Box<str>, version: u32 },
     #[error("cannot decode the message: its `Deserialize` panicked: {0}")]
     DecoderPanicked(String),
     /// The handler of a reminder or a post has panicked.

@@ -304,8 +304,19 @@ impl Declarations {
                     return Ok(());
                 }
             }
-            self.entity_types.learn([self.agree(ours, Level::BACK_TO, Some((version, back_to)), until).await?]);
-            self.entity_types.learn_back_to(ours.tag(), version, back_to);
+            let level = self.core.level().max(Level::BACK_TO);
+            let agreed = self.agree(ours, level, Some((version, back_to)), until).await?;
+            let is_stored = level >= self.entity_types.level_of_back_to(&agreed);
+            self.entity_types.learn([agreed]);
+            if is_stored {
+                self.entity_types.learn_back_to(ours.tag(), version, back_to);
+            } else {
+                tracing::warn!(
+                    entity_type = %label(&ours.name),
+                    version,
+                    "this version adds variants, so it is one-way until the cluster has risen to the level of casty 0.1.3"
+                );
+            }
             Ok(())
         }
         .boxed()
@@ -358,9 +369,11 @@ impl Declarations {
             let declaration = proposed.clone();
             let schemas = proposed.schemas.clone();
             let command = match back_to {
-                Some((version, back_to)) => Command::DeclareBackTo { declaration, schemas, version, back_to },
-                None if with_schemas => Command::DeclareSchemas(declaration, schemas),
-                None => Command::Declare(declaration),
+                Some((version, back_to)) if level >= self.entity_types.level_of_back_to(&proposed) => {
+                    Command::DeclareBackTo { declaration, schemas, version, back_to }
+                }
+                _ if with_schemas => Command::DeclareSchemas(declaration, schemas),
+                _ => Command::Declare(declaration),
             };
             stored = match self.proposals.agree(&command, until).await {
                 Some(Verdict::Agreed) => return Ok(proposed),

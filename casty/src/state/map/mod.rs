@@ -21,11 +21,12 @@ pub(crate) use self::field::InMap;
 pub(crate) use self::field::SHOWN_ENTRIES;
 pub use self::field::{MapField, convert_entry};
 pub use self::raw::RawMap;
+pub(super) use self::raw::split_entry;
 pub(crate) use self::raw::{
     Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, entry_in, headers_in, maps_in, value_bytes, with_entries,
     with_highest_of,
 };
-use self::raw::{PRESENT, RawRange, split_entry};
+use self::raw::{PRESENT, RawRange};
 #[cfg(feature = "export")]
 pub(crate) use self::raw::{empty_map, entry_of_value, value_in};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};

@@ -86,7 +86,7 @@ pub struct RawMap {
 }
 
 /// Returns the version that has written an entry, and its value.
-pub(super) fn split_entry(entry: &[u8]) -> (u32, &[u8]) {
+pub(in crate::state) fn split_entry(entry: &[u8]) -> (u32, &[u8]) {
     let mut rest = Cursor(entry);
     let version = rest.number().unwrap_or(PRESENT);
     (version, rest.0)

@@ -1,6 +1,6 @@
 //! The decoder of the schemas in declarations and contracts.
 
-use crate::codec::{Fit, Schema};
+use crate::codec::{Fit, NewVariants, Schema};
 
 /// Decodes the texts of two schemas with a space between them, and compares them as a node does with a stored one and its own.
 pub fn schema(bytes: &[u8]) -> bool {
@@ -11,6 +11,10 @@ pub fn schema(bytes: &[u8]) -> bool {
         exchanges == Fit::Exchanges.holds(later, earlier),
         "{earlier} and {later} exchange values in one direction"
     );
+    assert!(reads || !Fit::Grows.holds(earlier, later), "{earlier} grows into {later}, which does not read it");
+    if let Some(variants) = NewVariants::between(earlier, later) {
+        variants.occur_in(&[0, 1]);
+    }
     [earlier, later].into_iter().all(|text| Schema::parse(text).map(|schema| schema.unknown_parts()).is_some())
 }
 

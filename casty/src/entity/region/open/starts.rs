@@ -15,6 +15,7 @@ use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::ledger::Refusal;
 use crate::ledger::{Guard, Space};
+use crate::state::Need;
 use crate::storage::EntityKey;
 
 /// Why an entity gets no cell.
@@ -92,7 +93,7 @@ impl Starts {
         let in_store =
             |store| Location { store, key: EntityKey { entity_type: name.as_str().into(), id: id.clone() } }.into();
         let (location, id) = (store.map(in_store), id.clone());
-        Ok(Some(Box::new(Starting { key, entity_type, shard, id, name, run, is_singleton, location })))
+        Ok(Some(Box::new(Starting { key, entity_type, shard, id, name, run, is_singleton, location, need: None })))
     }
 
     pub(super) fn owns(&self, name: &str, shard: u32, id: &EntityId) -> bool {
@@ -115,13 +116,18 @@ impl Starts {
             if starting.location.is_some() {
                 self.node.meets_newer(starting, stored);
             }
-            if self.node.types().keeps(entity_type, own, stored) {
+            let needed =
+                starting.need.map_or_else(|| self.node.types().needed_version(entity_type, stored), Need::version);
+            if own >= needed {
                 // A newer program is better, because it updates all fields. No request has to wait for it.
                 let mut newer = self.node.able_voters(entity_type, Lack::Version(stored));
                 newer.retain(|node| self.node.types().steering().yields_to(*node));
                 self.leave_to(&newer, now, ready);
-            } else if self.look_for_leader(now, entity_type, Lack::Version(stored), requests.are_of_runner, ready) {
+            } else if self.look_for_leader(now, entity_type, Lack::Version(needed), requests.are_of_runner, ready) {
                 return Ok(None);
+            } else if let Some(Need::Variant(version)) = starting.need {
+                let entity = format!("{}/{}", label(name), label(id)).into();
+                return Err(NoCell::Refused(Refusal::EntityWithNewVariant { entity, version }));
             } else {
                 return Err(NoCell::Refused(Refusal::Other(format!(
                     "node {} cannot run `{name}/{}`: its program is older than the one that last changed the entity; update the node",
@@ -151,7 +157,7 @@ impl Starts {
         if candidates.is_empty() && !is_of_runner {
             // A call also tries the nodes that have announced nothing, and those that lack something else.
             let types = self.node.types();
-            let runs = |version| !matches!(lack, Lack::Version(stored) if !types.keeps(entity_type, version, stored));
+            let runs = |version| !matches!(lack, Lack::Version(needed) if version < needed);
             let programs = types.programs();
             candidates = self.node.other_voters();
             candidates

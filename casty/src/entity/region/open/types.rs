@@ -23,6 +23,7 @@ use crate::entity::{EntityTypes, ExternalStore};
 use crate::ledger::Guard;
 use crate::ledger::Refusal;
 use crate::raft::LeaderId;
+use crate::state::Need;
 use crate::storage::EntityKey;
 
 /// The key of an entity from its load to the end of its cell. It is unique until the region closes.
@@ -184,6 +185,8 @@ pub(crate) struct Starting {
     pub(crate) is_singleton: bool,
     /// `None` if the table has the row.
     pub(crate) location: Option<Arc<Location>>,
+    /// The load sets this if it has looked for variants that this program lacks.
+    pub(crate) need: Option<Need>,
 }
 
 /// The place of a row in a database.

@@ -46,12 +46,18 @@ impl Replay {
         // A fan-out that was cut off is replayed only for its undo.
         let Some(entry) = self.entry_at(start).filter(|entry| !entry.is_err) else { return false };
         let unreadable = |error: DecodeError| self.failure(entry.step, Refusal::other(error).into());
-        let mut checked = None;
-        let taken = Item::all(&self.run.transcript[start..self.passed_bytes]).into_iter().try_for_each(|item| {
+        let mut checked = Vec::new();
+        let items = Item::all(&self.run.transcript[start..self.passed_bytes]);
+        let replies_with = |schema| -> Vec<_> {
+            let replied = items.iter().filter(|it| matches!(it.end, Some(ItemEnd::Succeeded | ItemEnd::Refused)));
+            replied.filter(|it| it.schema == schema).map(|it| it.value).collect()
+        };
+        let taken = items.iter().try_for_each(|item| {
             let reply = match item.end {
                 Some(ItemEnd::Succeeded | ItemEnd::Refused) => {
-                    if checked.replace(item.schema) != Some(item.schema) {
-                        self.check_type(entry.step, item.schema, format)?;
+                    if !checked.contains(&item.schema) {
+                        checked.push(item.schema);
+                        self.check_type(entry.step, item.schema, format, &replies_with(item.schema))?;
                     }
                     Ok(item.value)
                 }
@@ -79,12 +85,15 @@ impl Replay {
         let start = self.present.unwrap_or_default();
         let entry = self.entry_at(start).ok_or(Halt::Fails(FlowFault::MalformedTranscript))?;
         let window: u16 = decode(entry.value).unwrap_or_default();
-        self.check_type(entry.step, entry.schema, message)?;
+        let items = Item::all(&self.run.transcript[start..self.passed_bytes]);
+        let succeeded = items.iter().filter(|item| item.end == Some(ItemEnd::Succeeded));
+        let messages: Vec<_> = succeeded.map(|item| item.message()).collect();
+        self.check_type(entry.step, entry.schema, message, &messages)?;
         let refused = |why| self.failure(entry.step, StepFault::Undo(Box::new(why)));
         let mut undos = Vec::new();
-        for item in Item::all(&self.run.transcript[start..self.passed_bytes]).into_iter().rev() {
+        for item in items.into_iter().rev() {
             if item.end == Some(ItemEnd::Succeeded) {
-                self.check_type(entry.step, item.schema, reply)?;
+                self.check_type(entry.step, item.schema, reply, &[item.value])?;
                 let Some(undo) = make(item.message(), item.value).map_err(|why| refused(why.into()))? else { continue };
                 self.limits.check_size(&undo.body).map_err(refused)?;
                 undos.push((item.address(), undo));

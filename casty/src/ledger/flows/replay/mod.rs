@@ -19,7 +19,7 @@ use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, 
 use super::{StepEnd, StepName, Stop, Undo};
 use crate::base::{label, line};
 use crate::codec::plain::Cursor;
-use crate::codec::{DecodeError, EncodeError, Format, decode, tag};
+use crate::codec::{DecodeError, EncodeError, Format, NewVariants, decode, tag};
 use crate::ledger::refusal::{FlowFault, StepFault};
 use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
 
@@ -356,22 +356,30 @@ impl Replay {
     fn bytes_of_value(&mut self, format: &Format) -> Option<&[u8]> {
         self.present?;
         let entry = Entry::read_step(&mut Cursor(&self.run.transcript[self.value_from..]))?;
-        if let Err(halt) = self.check_type(entry.step, entry.schema, format) {
+        if let Err(halt) = self.check_type(entry.step, entry.schema, format, &[entry.value]) {
             self.halt = Some(halt);
             return None;
         }
         Some(entry.value)
     }
 
-    /// Fails unless the function may get a value of the present step that was stored with this schema.
-    fn check_type(&self, step: StepName<'_>, schema: &[u8], format: &Format) -> Result<(), Halt> {
+    /// Fails unless the function may get values of the present step that were stored with this schema.
+    fn check_type(&self, step: StepName<'_>, schema: &[u8], format: &Format, values: &[&[u8]]) -> Result<(), Halt> {
         // The start of an entity type finds this earlier, unless a macro or a `cfg` hides the step.
         if let Some(place) = format.hash_table()
             && self.run.row.course().is_some()
         {
             return Err(self.failure(step, StepFault::HashTable { place: place.to_owned() }));
         }
-        if schema == format.schema().as_bytes() || format.reads_value(&String::from_utf8_lossy(schema)) {
+        if schema == format.schema().as_bytes() {
+            return Ok(());
+        }
+        let stored = String::from_utf8_lossy(schema);
+        if format.reads_value(&stored) {
+            let variants = NewVariants::between(format.schema(), &stored);
+            if variants.is_some_and(|variants| values.iter().any(|value| variants.occur_in(value))) {
+                return Err(self.failure(step, Refusal::NewVariant.into()));
+            }
             return Ok(());
         }
         Err(Halt::Fails(FlowFault::TypeDiffers {
@@ -379,7 +387,7 @@ impl Replay {
             version: self.run.message.version,
             number: self.passed,
             step: step.to_string(),
-            stored: line(&String::from_utf8_lossy(schema)).to_string(),
+            stored: line(&stored).to_string(),
             present: format.schema().to_owned(),
         }))
     }

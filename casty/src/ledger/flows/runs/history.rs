@@ -484,7 +484,7 @@ impl History {
     /// Returns the outcome of an ended run, with the bytes of its value if this format reads them.
     pub(crate) fn outcome(&self, format: &'static Format) -> Result<Outcome<&[u8]>, DecodeError> {
         let Some((schema, value)) = &self.result else { return Ok(Err(self.cancelled())) };
-        if schema == format.schema() || format.reads_value(schema) {
+        if schema == format.schema() || format.reads_value(schema) && !format.lacks_variant_in(schema, value) {
             return Ok(Ok(value));
         }
         let why = format!("the flow has returned a `{}`, and now returns a `{}`", line(schema), format.schema());

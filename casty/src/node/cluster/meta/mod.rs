@@ -465,10 +465,10 @@ mod tests {
             let schemas = Schemas::from([(3, StateSchema::default())]);
             let command = Command::DeclareBackTo { declaration: declaration.clone(), schemas, version: 3, back_to };
             assert_eq!(apply(&mut source, &command), Verdict::Agreed);
-            assert_eq!(source.entity_types.keeps(tag, 1, 3), is_kept);
+            assert_eq!(source.entity_types.needed_version(tag, 3) <= 1, is_kept);
         }
         copy.restore(&source.snapshot().unwrap().head, None).unwrap();
-        assert_eq!((copy.entity_types.keeps(tag, 1, 3), copy.entity_types.keeps(tag, 1, 2)), (true, false));
+        assert_eq!([3, 2].map(|stored| copy.entity_types.needed_version(tag, stored)), [1, 2]);
         assert_eq!(copy.snapshot().unwrap().head, source.snapshot().unwrap().head);
     }
 

@@ -7,6 +7,7 @@ use super::view::{Finding, ProgramReport, Status};
 use super::words::{form, list};
 use crate::base::{CollectTree, GroupId, NodeKey, label, line};
 use crate::entity::Versions;
+use crate::entity::table::{NAMED_USERS, VariantUsers};
 use crate::net::Role;
 
 /// The entities of a group that may be stored in a version which some of its voters cannot run.
@@ -14,6 +15,8 @@ pub(super) struct Newer {
     entity_type: u32,
     version: u32,
     group: GroupId,
+    /// Whether these are only the entities that use a variant of that version.
+    is_for_variant: bool,
     /// Their number, if the leader has counted some.
     count: Option<u64>,
     /// Whether its leader has not finished their count.
@@ -51,23 +54,28 @@ impl Survey<'_> {
                 let answering = group.voters().into_iter().filter(|node| group.answers(*node));
                 let programs: Vec<_> = answering.filter_map(|node| Some((node, self.version_of(node, of)?))).collect();
                 let lowest = programs.iter().map(|(_, program)| *program).min().unwrap_or(u32::MAX);
-                for version in of.after(lowest).filter(|version| !of.runs(lowest, *version)) {
+                let mut counts = Vec::new();
+                for version in of.after(lowest) {
                     let count = self.count(group, of, version);
-                    if count == Some(0) && !self.may_have_more(group, of, version) {
-                        continue;
+                    if !of.runs(lowest, version) && (count != Some(0) || self.may_have_more(group, of, version)) {
+                        counts.push((version, count, false));
                     }
+                    let users = self.users(group, of).map(|users| users.get(&version).map_or(0, |it| it.count));
+                    if of.with_variants.contains(&version) && users != Some(0) {
+                        counts.push((version, users, true));
+                    }
+                }
+                for (version, count, is_for_variant) in counts {
+                    let is_able = |program| if is_for_variant { program >= version } else { of.runs(program, version) };
                     let nodes = |runs: bool| {
-                        programs
-                            .iter()
-                            .filter(|(_, it)| of.runs(*it, version) == runs)
-                            .map(|(node, _)| *node)
-                            .collect_tree()
+                        programs.iter().filter(|(_, it)| is_able(*it) == runs).map(|(node, _)| *node).collect_tree()
                     };
                     let able: BTreeSet<_> = nodes(true);
                     all.push(Newer {
                         entity_type: of.tag,
                         version,
                         group: group.id,
+                        is_for_variant,
                         // The leaders of earlier releases never count.
                         is_being_counted: count.is_none() && group.leader.is_some_and(|it| self.concerns(it).is_some()),
                         count: count.filter(|count| *count > 0),
@@ -85,6 +93,11 @@ impl Survey<'_> {
     fn count(&self, group: &Standing, of: &Versions, version: u32) -> Option<u64> {
         let counts = self.concerns(group.leader?)?.program.counts.get(&(group.id, of.tag))?;
         Some(counts.get(&version).copied().unwrap_or(0))
+    }
+
+    /// Returns the entities of a group that use new variants, if its leader has counted them.
+    fn users(&self, group: &Standing, of: &Versions) -> Option<&VariantUsers> {
+        self.vitals.get(&group.leader?)?.troubles.variants.get(&(group.id, of.tag))
     }
 
     /// Returns whether a count can lack entities: a database is not counted, and the leader may have stored some since.
@@ -113,7 +126,8 @@ impl Survey<'_> {
         let name = self.names([node], "and");
         let of = label(&self.versions.iter().find(|of| of.tag == first.entity_type)?.name);
         let reason = format!(
-            "Only {name} can run the entities of `{of}` that are stored in version {}. {remedy}",
+            "Only {name} can run the entities of `{of}` that {} version {}. {remedy}",
+            if first.is_for_variant { "use a variant of" } else { "are stored in" },
             first.version
         );
         Some((groups.into_iter().collect(), reason))
@@ -123,7 +137,8 @@ impl Survey<'_> {
     pub(super) fn deploys(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for of in &self.versions {
-            let newer: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag).collect();
+            let newer: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag && !it.is_for_variant).collect();
+            findings.extend(self.used_variants(of).map(|(finding, _)| finding));
             findings.extend(self.refused_entities(of, &newer));
             findings.extend(self.sole_programs(of, &newer));
             findings.extend(self.mixed_versions(of));
@@ -177,6 +192,58 @@ impl Survey<'_> {
         })
     }
 
+    /// Returns the text of each finding about new variants, with a sentence that names its first entities.
+    pub(super) fn named_variant_users(&self) -> BTreeMap<String, String> {
+        let findings = self.versions.iter().filter_map(|of| self.used_variants(of));
+        let named = findings.filter(|(_, ids)| !ids.is_empty());
+        named.map(|(finding, ids)| (finding.text, format!("These entities include {}.", ids.join(", ")))).collect_tree()
+    }
+
+    /// Returns a finding about the entities that wait for the program with their variants, or would after a rollback, and their first ids.
+    fn used_variants(&self, of: &Versions) -> Option<(Finding, Vec<String>)> {
+        let mut users: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag && it.is_for_variant).collect();
+        let name = label(&of.name);
+        let is_complete = !of.is_in_database && users.iter().all(|it| it.count.is_some());
+        let are_waiting = users.iter().any(|it| it.able.is_empty() && (it.count.is_some() || it.is_being_counted));
+        if are_waiting {
+            users.retain(|it| it.able.is_empty());
+        }
+        let version = users.iter().map(|it| it.version).max()?;
+        let count = users.iter().filter_map(|it| it.count).fold(0, u64::saturating_add);
+        if count == 0 {
+            let finding = Finding {
+                status: Status::Degraded,
+                text: format!("Entities of `{name}` may use a variant of version {version}, which their nodes lack."),
+                remedy: "Wait until the leaders have counted them.".to_owned(),
+            };
+            return are_waiting.then_some((finding, Vec::new()));
+        }
+        let mut ids = BTreeSet::new();
+        for newer in &users {
+            let group = self.groups.iter().find(|group| group.id == newer.group);
+            let counted = group.and_then(|group| self.users(group, of)?.get(&newer.version));
+            ids.extend(counted.iter().flat_map(|it| &it.ids).map(|id| format!("`{}`", line(id))));
+        }
+        let ids: Vec<_> = ids.into_iter().take(NAMED_USERS).collect();
+        let bound = if is_complete { "" } else { "At least " };
+        let noun = form(count as usize, "entity", "entities");
+        let verb = form(count as usize, "uses", "use");
+        let text = format!("{bound}{count} {noun} of `{name}` {verb} a variant that version {version} has added");
+        let finding = match are_waiting {
+            true => Finding {
+                status: Status::Unavailable,
+                text: format!("{text}, and cannot run."),
+                remedy: format!(
+                    "Deploy version {version} again. Nothing is lost, and the other entities keep working."
+                ),
+            },
+            false => {
+                note(format!("{text}."), "Complete the deploy. After an undo, such entities wait for that version.")
+            }
+        };
+        Some((finding, ids))
+    }
+
     fn sole_programs(&self, of: &Versions, newer: &[&Newer]) -> Option<Finding> {
         let sole: Vec<_> = newer.iter().filter(|it| it.able.len() == 1).collect();
         let version = sole.iter().map(|it| it.version).max()?;
@@ -196,6 +263,10 @@ impl Survey<'_> {
         };
         let matters = |version: &u32| versions.contains(version) || *version < highest && is_stored(*version);
         Some(match of.after(lowest).filter(matters).find(|version| !of.runs(lowest, *version)) {
+            None if let Some(version) = of.lacked_variants(lowest, highest) => note(
+                format!("{text} This deploy can be undone until an entity uses a variant of version {version}."),
+                "Complete the deploy, or undo it.",
+            ),
             None => note(format!("{text} This deploy can be undone."), "Complete the deploy, or undo it."),
             Some(version) => note(
                 format!("{text} This deploy is one-way: version {lowest} cannot run what version {version} stores."),

@@ -240,8 +240,10 @@ impl Monitoring {
             bytes,
             bytes_max: EFFECT_BYTES_MAX as u64,
             version,
-            readable_from: version
-                .map(|version| self.entity_types.needed_version(inspector.declaration.tag(), version)),
+            readable_from: state.as_ref().map(|(state, events)| {
+                let shown = |map, span| state::page_of(&entries, map, span);
+                self.entity_types.needed_by(inspector.declaration.tag(), state, events, &shown).unwrap_or(u32::MAX)
+            }),
             current_version: inspector.declaration.state.last().map_or(1, |shape| shape.version),
             fields: fields.collect(),
             live,

@@ -33,12 +33,12 @@ pub(super) struct Counts(Mutex<BTreeMap<Counted, Arc<OnceLock<VersionCounts>>>>)
 
 /// The entities of one type, in one leadership of a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Counted {
-    group: GroupId,
-    term: u64,
+pub(super) struct Counted {
+    pub(super) group: GroupId,
+    pub(super) term: u64,
     /// The end of the group's buckets, which a split changes.
-    end: u8,
-    entity_type: u32,
+    pub(super) end: u8,
+    pub(super) entity_type: u32,
 }
 
 impl Monitoring {
@@ -58,6 +58,7 @@ impl Monitoring {
     pub(crate) fn begin_counts(&self) {
         if self.has_monitor() {
             self.counts();
+            self.variant_users();
         }
     }
 

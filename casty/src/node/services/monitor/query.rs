@@ -388,6 +388,7 @@ pub(crate) fn samples() -> Vec<Query> {
         panicked: vec![((7, "alice".into()), 300)],
         faults: Box::default(),
         mirrors,
+        variants: [((GroupId(3), 7), [(2, Default::default())].into())].into(),
         ..Troubles::default()
     };
     let answers = [

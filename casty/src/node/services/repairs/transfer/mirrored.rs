@@ -9,7 +9,7 @@ use super::values::{self, Json};
 use super::write::{Encoded, quoted};
 use super::{JsonLines, legible};
 use crate::actor::FromId;
-use crate::base::label;
+use crate::base::{Page, label};
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal};
 use crate::node::services::mirror::program::{MirroredType, Rendered};
@@ -87,7 +87,15 @@ impl MirroredType for Mirrored {
     }
 
     fn render(&self, types: &EntityTypes, entity: &ReadEntity, state: &Encoded) -> Result<Rendered, &'static str> {
-        let state = readable(state.clone(), &self.lines, types)
+        // Only the entries that go to the sink have to be readable.
+        let entries = |map, _| {
+            let rows = entity.rows.iter().filter_map(|(row, entry)| {
+                let (_, key) = row.map_and_key().filter(|(id, _)| *id == map)?;
+                Some((key.to_vec(), entry.clone()?))
+            });
+            Ok(Page { rows: rows.collect(), rest: None })
+        };
+        let state = readable(state.clone(), &self.lines, types, &entries)
             .map_err(|_| "a newer program has stored it; deploy that program on all nodes")?;
         let mut changes =
             Changes { of: self, entity, fields: Vec::new(), maps: Vec::new(), rendered: Vec::new(), is_whole: true };

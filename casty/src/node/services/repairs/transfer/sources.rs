@@ -16,7 +16,7 @@ use crate::codec::fields::{StateBytes, version_of};
 use crate::codec::tag;
 use crate::entity::table::{Committed, EntryPage, IdRange, Row, SharedState};
 use crate::entity::{EntityTypes, Inspector, ScanError};
-use crate::state::{StoredEntries, maps_in, narrow, split_name};
+use crate::state::{ReadPage, StoredEntries, maps_in, narrow, page_of, split_name};
 
 /// The most entities that are read from the cluster at a time.
 pub(super) const READ_AHEAD_MAX: usize = 32;
@@ -43,10 +43,10 @@ impl Stored {
         self.state.as_ref().and_then(|(state, _)| version_of(state)) > Some(lines.layout.version)
     }
 
-    /// Returns the state with the fields that this program knows.
+    /// Returns the state with the fields that this program knows. This may wait for the entries of its maps.
     pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, &'static str> {
         let too_large = "its state and its events are too large to send between nodes; export it from a backup";
-        readable(self.state.clone().ok_or(too_large)?, lines, types)
+        readable(self.state.clone().ok_or(too_large)?, lines, types, &|map, span| page_of(&*self.entries, map, span))
     }
 }
 
@@ -55,10 +55,12 @@ pub(super) fn readable(
     (mut state, events): Encoded,
     lines: &JsonLines,
     types: &EntityTypes,
+    entries: ReadPage<'_>,
 ) -> Result<Encoded, &'static str> {
     let layout = lines.layout;
-    if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
-        if !types.keeps(tag(&lines.entity_type), layout.version, version) {
+    if version_of(&state) > Some(layout.version) {
+        let needed = types.needed_by(tag(&lines.entity_type), &state, &events, entries);
+        if needed.map_err(|_| "its entries cannot be read")? > layout.version {
             return Err("a newer program has stored it; ask one of its nodes");
         }
         // After a rollback, this program sees only some of the fields.
@@ -155,7 +157,12 @@ impl Reader {
     /// Reads an entity. Its entries are read when they are needed.
     pub(super) async fn read_fields(self, id: EntityId) -> Result<Option<Stored>, ScanError> {
         let committed = self.inspector.committed(&id).await?;
-        Ok(committed.map(|it| self.stored(id, it, BTreeMap::new(), true)))
+        Ok(committed.map(|it| self.with_fields(id, it)))
+    }
+
+    /// Returns an entity whose state has been read. Its entries are read when they are needed.
+    pub(super) fn with_fields(self, id: EntityId, committed: Committed) -> Stored {
+        self.stored(id, committed, BTreeMap::new(), true)
     }
 
     /// Reads an entity. If each of its maps fits into one page, these are of the same moment as its fields.

@@ -1,0 +1,200 @@
+//! Finds out whether an encoded value has a variant that an earlier form of its type lacks.
+//!
+//! Decoding the value would not tell: an enum with `#[serde(other)]` takes each unknown variant for that one.
+
+use super::compare::{pairs_of_enums, share_a_name};
+use super::{Kind, Schema, Slot};
+use crate::codec::plain::Cursor;
+
+/// A walk gives up after this many parts for each byte. Only a long list of parts without bytes has more.
+const PARTS_PER_BYTE: usize = 1_024;
+
+/// The variants that a type has gained.
+#[derive(Debug)]
+pub(crate) struct NewVariants {
+    /// The type without them.
+    known: Schema,
+    /// Each as `Status::Held`.
+    pub(crate) names: Vec<String>,
+    /// The names and aliases of those inside self-describing values, as CBOR.
+    described: Vec<Vec<u8>>,
+}
+
+impl NewVariants {
+    /// Returns the variants that the schema `written` has and `known` lacks, if there are any. The schemas must fit otherwise.
+    pub(crate) fn between(known: &str, written: &str) -> Option<Self> {
+        if known == written {
+            return None;
+        }
+        let known = Schema::parse(known)?;
+        let written = Schema::parse(written)?;
+        let mut names = Vec::new();
+        let mut described = Vec::new();
+        for (ours, theirs, is_described) in pairs_of_enums(&known, &written) {
+            for (position, variant) in theirs.parts.iter().enumerate() {
+                let is_known = match is_described {
+                    true => ours.parts.iter().any(|own| share_a_name(own, variant)),
+                    false => position < ours.parts.len(),
+                };
+                if is_known {
+                    continue;
+                }
+                names.push(format!("{}::{}", theirs.name, variant.names.join("|")));
+                if is_described {
+                    described.extend(variant.names.iter().map(|name| end_of_text(name)));
+                }
+            }
+        }
+        (!names.is_empty()).then_some(Self { known, names, described })
+    }
+
+    /// Returns whether the schema has all parts of the type. Otherwise [`occur_in`](Self::occur_in) cannot pass some values.
+    pub(crate) fn can_be_found(&self) -> bool {
+        let slots = self.known.walk(|node| node.kind != Kind::Described);
+        slots.into_iter().all(|slot| self.known.nodes[slot].kind != Kind::Unknown)
+    }
+
+    /// Returns whether a value has one of the variants. In doubt, it has.
+    pub(crate) fn occur_in(&self, value: &[u8]) -> bool {
+        self.pass(Cursor(value)).is_none()
+    }
+
+    /// Passes over a whole value of the known type. It does not recurse, because stored values may be nested to any depth.
+    fn pass(&self, mut bytes: Cursor<'_>) -> Option<()> {
+        let mut parts_left = (bytes.0.len() + 1).saturating_mul(PARTS_PER_BYTE);
+        let mut open = vec![Step::Value(0)];
+        while let Some(step) = open.pop() {
+            parts_left = parts_left.checked_sub(1)?;
+            match step {
+                Step::Value(slot) => open.extend(self.pass_head(slot, &mut bytes)?),
+                Step::Parts { times: 0, .. } => {}
+                Step::Parts { of, times } => {
+                    open.push(Step::Parts { of, times: times - 1 });
+                    open.extend(self.known.nodes[of].parts.iter().rev().map(|part| Step::Value(part.slot)));
+                }
+            }
+        }
+        bytes.0.is_empty().then_some(())
+    }
+
+    /// Passes over the bytes that a value has before its parts. Returns the step for these, if it has any.
+    fn pass_head(&self, slot: Slot, bytes: &mut Cursor<'_>) -> Option<Option<Step>> {
+        let node = &self.known.nodes[slot];
+        let parts = |times| Some(Some(Step::Parts { of: slot, times }));
+        let length = match node.kind {
+            Kind::Unknown | Kind::Any => return None,
+            Kind::Enum => return Some(Some(Step::Value(node.parts.get(bytes.number::<usize>()?)?.slot))),
+            Kind::Option | Kind::Seq | Kind::Map => return parts(bytes.number()?),
+            Kind::Tuple | Kind::TupleStruct | Kind::Newtype | Kind::Struct => return parts(1),
+            Kind::Unit | Kind::UnitStruct => 0,
+            Kind::Bool | Kind::U8 | Kind::I8 => 1,
+            Kind::F32 => 4,
+            Kind::F64 => 8,
+            Kind::Char => bytes.0.first()?.leading_ones().max(1) as usize,
+            Kind::Text | Kind::Bytes | Kind::Described => bytes.number()?,
+            Kind::U16 | Kind::U32 | Kind::U64 | Kind::U128 | Kind::I16 | Kind::I32 | Kind::I64 | Kind::I128 => {
+                match bytes.array()? {
+                    [..=250] => 0,
+                    [width] => 2 << (width - 251),
+                }
+            }
+        };
+        let content = bytes.0.split_off(..length)?;
+        // CBOR has a variant as its name. So a text that equals such a name counts too.
+        let has_name = |name: &Vec<u8>| content.windows(name.len()).any(|window| window == name);
+        if node.kind == Kind::Described && self.described.iter().any(has_name) { None } else { Some(None) }
+    }
+}
+
+/// The next thing that a walk passes over.
+enum Step {
+    Value(Slot),
+    /// All parts of a node, so many times.
+    Parts {
+        of: Slot,
+        times: u64,
+    },
+}
+
+/// Returns a text as CBOR, from the last byte of its length on.
+fn end_of_text(text: &str) -> Vec<u8> {
+    /// The first byte of the empty text. It also has the length of a text with up to 23 bytes.
+    const EMPTY: u8 = 0x60;
+    let length = if text.len() < 24 { EMPTY + text.len() as u8 } else { text.len() as u8 };
+    [&[length], text.as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::prelude::*;
+    use serde::{Deserialize, Serialize};
+
+    use super::*;
+    use crate::codec::described::SelfDescribing;
+    use crate::codec::{Fit, encode};
+
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename = "Status")]
+    enum Earlier {
+        Paid(i128),
+        #[serde(other)]
+        Other,
+    }
+
+    #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+    enum Status {
+        Paid(i128),
+        Other,
+        Held,
+        HeldUntilTheBankHasAnswered { days: u8 },
+    }
+
+    type Leaves = (bool, (i8, u16, i32, u64), f32, f64, char, String, (), [u8; 2]);
+    type Nest<S> = (Vec<(Leaves, Option<S>)>, BTreeMap<u32, S>, SelfDescribing<Vec<S>>);
+
+    fn status() -> impl Strategy<Value = Status> {
+        prop_oneof![
+            8 => any::<(i128, u8)>().prop_map(|(cents, shift)| Status::Paid(cents >> (shift / 2))),
+            4 => Just(Status::Other),
+            1 => Just(Status::Held),
+            1 => Just(Status::HeldUntilTheBankHasAnswered { days: 2 }),
+        ]
+    }
+
+    proptest! {
+        #[test]
+        fn a_new_variant_is_found_wherever_it_is(
+            list in prop::collection::vec((any::<Leaves>(), prop::option::of(status())), 0..3),
+            map in prop::collection::btree_map(any::<u32>(), status(), 0..3),
+            described in prop::collection::vec(status(), 0..3),
+        ) {
+            let [earlier, later] = [Schema::of::<Nest<Earlier>>(), Schema::of::<Nest<Status>>()].map(|it| it.to_string());
+            let variants = NewVariants::between(&earlier, &later).unwrap();
+            let mut all = list.iter().filter_map(|(_, status)| status.as_ref()).chain(map.values()).chain(&described);
+            let is_used = all.any(|status| !matches!(status, Status::Paid(_) | Status::Other));
+            let value: Nest<Status> = (list, map, SelfDescribing(described));
+            prop_assert_eq!(variants.occur_in(&encode(&value).unwrap()), is_used);
+        }
+    }
+
+    #[test]
+    fn only_a_variant_at_the_end_lets_a_type_grow() {
+        let fits =
+            |later| [Fit::Same, Fit::Grows, Fit::Reads, Fit::Exchanges].map(|fit| fit.holds("S[A,B(u8)]", later));
+        assert_eq!(fits("S[A,B(u8),C]"), [false, true, true, false]);
+        for later in ["S[A]", "S[A,C,B(u8)]", "S[A,B(u8,u8),C]", "S[X,B(u8),C]"] {
+            assert_eq!(fits(later), [false; 4], "{later}");
+        }
+        assert!(!Fit::Grows.holds("described<A{s:S[X],..}>", "described<A{s:S[X,Y],b?:u8,..}>"), "it would drop `b`");
+    }
+
+    #[test]
+    fn a_value_that_cannot_be_passed_counts_as_new() {
+        let variants = |rest| NewVariants::between(&format!("(S[A],{rest})"), &format!("(S[A,B],{rest})")).unwrap();
+        assert!(!variants("?").can_be_found() && variants("?").occur_in(&[0, 0]));
+        assert!(variants("Endless(Endless)").occur_in(&[0]));
+        assert!(variants("seq<unit>").occur_in(&encode(&(0_u8, u64::MAX)).unwrap()));
+    }
+}
