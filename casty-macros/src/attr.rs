@@ -5,6 +5,8 @@ use quote::ToTokens;
 use syn::parse::Parser;
 use syn::{Attribute, LitInt, LitStr, Meta, Path};
 
+use crate::errors::Errors;
+
 /// The name of the attribute on a field, and of the argument of `#[message]`.
 pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 
@@ -38,6 +40,20 @@ pub(crate) struct Args {
 }
 
 impl Args {
+    /// Parses the arguments. After a mistake, it keeps `local` and `crate`, without which there would be further errors.
+    pub(crate) fn recover(args: TokenStream, errors: &mut Errors) -> Self {
+        errors.take(Self::parse(args.clone())).unwrap_or_else(|| {
+            let tokens: Vec<_> = args.into_iter().collect();
+            let mut kept = Self::default();
+            for arg in tokens.split(is_comma) {
+                let one = Self::parse(arg.iter().cloned().collect()).unwrap_or_default();
+                kept.local = kept.local.or(one.local);
+                kept.krate = kept.krate.or(one.krate);
+            }
+            kept
+        })
+    }
+
     /// Parses the arguments of the attribute.
     pub(crate) fn parse(args: TokenStream) -> syn::Result<Self> {
         let mut parsed = Self::default();

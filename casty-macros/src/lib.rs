@@ -2,16 +2,21 @@
 //!
 //! Each macro has three parts: `model` parses the user's code, `check` finds mistakes in it, and `expand` generates code. If
 //! there is a mistake, the macro emits the error and a stub for the missing code. So the compiler reports each mistake only once.
+//! `recover` does the same for code that does not parse, and `editor` adapts the generated code to rust-analyzer.
 
 mod actor;
 mod attr;
+mod conditional;
+mod editor;
 mod errors;
 mod fallback;
 mod message;
 mod path;
 mod persistent;
+mod recover;
 mod self_type;
 mod sort_key;
+mod types;
 
 use proc_macro::TokenStream;
 
@@ -62,7 +67,10 @@ use proc_macro::TokenStream;
 /// - a field that serde cannot serialize and deserialize (`#[serde(skip)]` leaves such a field out)
 #[proc_macro_attribute]
 pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
-    message::expand(args.into(), item.into()).into()
+    let item = item.into();
+    actor::forgotten::expand("message", &item)
+        .unwrap_or_else(|| editor::expand(args.into(), item, message::expand))
+        .into()
 }
 
 /// Turns a type into an actor. Put it on the inherent `impl` block that contains the handlers.
@@ -71,7 +79,8 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///
 /// - Handlers: methods with `#[handler]`, `fn` or `async fn`, that take `&self` (a read) or `&mut self` (a write), one message by
 ///   value and optionally the context, as `ctx: &mut Ctx<Self>` or `ctx: &Ctx<Self>`, in any order. The return value is the
-///   reply. If the last path segment of the return type is `Result`, the caller gets its error as a typed error.
+///   reply. If the last path segment of the return type is `Result`, the caller gets its error as a typed error. With an alias of
+///   another name, the caller gets the whole `Result` as its value.
 /// - Handlers whose arguments form the message: methods with `#[message]`. They take any number of owned arguments, each with a
 ///   name. The attribute takes the arguments of [`macro@message`], and an argument may have `#[self_describing]`.
 ///   `#[message(derive(Debug, schemars::JsonSchema))]` derives traits for the message, which then has the documentation of the method.
@@ -97,7 +106,8 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   `account.rename(name).send()` or `account.send(Rename { name })`.
 /// - `pub use account_msg::…::*`, so that `Rename` needs no path. If two actors of a module have methods of one name, write the path:
 ///   `account_msg::Rename`. Messages with a name of Rust's prelude, such as `String` for a method `string`, always need it. Only one
-///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`.
+///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`. A method that is named
+///   like one of its types, such as `fn status(&self) -> Status`, leaves the name to that type. Its message is `account_msg::Status`.
 /// - `impl Handles<Deposit> for Account` and so on, and `impl Actor for Account`.
 /// - `struct AccountHandle<T>` with the methods `deposit(Deposit)` and `balance(GetBalance)`. Every reference to an `Account`
 ///   derefs to it, so the methods need no import. They have the documentation of the handlers, and an editor jumps from them to
@@ -117,7 +127,8 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// entity its events and sends are discarded. `#[handler(undo_on_err)]` and `#[message(undo_on_err)]` say so for one method.
 ///
 /// No caller gets the `Err` of a reminder's or a post's handler, so it is logged and counted. With `retry_on_err`, in the same three
-/// places, such a handler is undone and tried again later, as after a panic. A caller who asks still gets the `Err`.
+/// places, such a handler is undone and tried again later, as after a panic. A caller who asks still gets the `Err`. Both also work
+/// for an alias of `Result`.
 ///
 /// `#[message(flow)]` marks an `async fn` of an entity that continues after any crash. It takes `flow: &mut Flow<'_, Self>` instead of
 /// `self`. If it returns a `Result`, `then = Self::method` names the method that gets it. `casty::guide::flows` has examples.
@@ -154,6 +165,12 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// }
 /// ```
 ///
+/// # In an editor
+///
+/// rust-analyzer completes, explains and renames inside handlers and flows, also while they are unfinished. The definition of a generated
+/// message is its method. Renaming the method changes its calls, but not the places that name its message. It also changes the wire
+/// name, unless `name = "…"` fixes that.
+///
 /// # Misuse
 ///
 /// These are compile errors:
@@ -169,7 +186,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// - an `async` handler that holds a value that is not `Send` across an `.await`
 #[proc_macro_attribute]
 pub fn actor(args: TokenStream, item: TokenStream) -> TokenStream {
-    actor::expand(args.into(), item.into()).into()
+    editor::expand(args.into(), item.into(), actor::expand).into()
 }
 
 /// Marks a handler inside an `#[actor]` block. `#[actor]` reads this attribute and removes it. Anywhere else it is a compile
@@ -186,9 +203,7 @@ pub fn actor(args: TokenStream, item: TokenStream) -> TokenStream {
 /// ```
 #[proc_macro_attribute]
 pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
-    let message = "`#[handler]` marks a method of an actor: put `#[actor]` on the `impl` block around it";
-    let error = syn::Error::new(proc_macro2::Span::call_site(), message);
-    fallback::with_errors(error, item.into()).into()
+    outside_actor("handler", item.into()).into()
 }
 
 /// Marks a flow inside an `#[actor]` block: an `async` function of an entity that continues after any failure. `#[actor]` reads this
@@ -214,16 +229,22 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// | `name`, `version`, `derive(…)`, `self_describing` | As in `#[message]`. | |
 #[proc_macro_attribute]
 pub fn flow(_args: TokenStream, item: TokenStream) -> TokenStream {
-    let message = "`#[flow]` marks a method of an actor: put `#[actor]` on the `impl` block around it";
-    let error = syn::Error::new(proc_macro2::Span::call_site(), message);
-    fallback::with_errors(error, item.into()).into()
+    outside_actor("flow", item.into()).into()
+}
+
+fn outside_actor(attribute: &str, item: proc_macro2::TokenStream) -> proc_macro2::TokenStream {
+    actor::forgotten::expand(attribute, &item).unwrap_or_else(|| {
+        let message = format!("`#[{attribute}]` marks a method of an actor: use it in an `impl` block with `#[actor]`");
+        fallback::with_errors(syn::Error::new(proc_macro2::Span::call_site(), message), item)
+    })
 }
 
 /// Selects the persistent fields of a struct: the fields that are replicated, stored, and restored on another node.
 ///
 /// `#[persistent]` selects all fields, `#[persistent(balance, limit)]` selects the named fields, and
 /// `#[persistent(except(recent))]` selects all others. Fields that are not persistent exist only on the node on which the actor
-/// runs. They get their value from `new` each time the actor is loaded, for example after it has moved.
+/// runs. They get their value from `new` each time the actor is loaded, for example after it has moved. A field with
+/// `#[cfg]` is stored only by the builds that have it, so these have another shape of the state.
 ///
 /// `#[self_describing]` on a field stores it in a format that describes itself. Types such as `serde_json::Value` need that: see
 /// `casty::guide::state`.
@@ -284,7 +305,7 @@ pub fn flow(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// - a key or an indexed value that is no `SortKey`
 #[proc_macro_attribute]
 pub fn persistent(args: TokenStream, item: TokenStream) -> TokenStream {
-    persistent::expand(args.into(), item.into()).into()
+    editor::expand(args.into(), item.into(), persistent::expand).into()
 }
 
 /// Lets a struct or an enum be the key of a map, or the value of an index.

@@ -69,6 +69,10 @@ impl Casty {
 
 /// Returns the same tokens, for which the compiler reports errors at `span`.
 pub(crate) fn place(tokens: TokenStream, span: Span) -> TokenStream {
+    if crate::editor::is_asking() {
+        // A rename would replace the text at `span`.
+        return tokens;
+    }
     let tokens = tokens.into_iter().map(|mut token| {
         token.set_span(span);
         token

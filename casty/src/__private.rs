@@ -2,10 +2,14 @@
 
 pub use std::convert::Infallible;
 
+pub use casty_macros::{actor, persistent};
 pub use inventory;
 pub use serde;
 
 pub use crate::actor::format_check::FormatCheck;
+pub use crate::actor::generated::arguments::{Arguments, NotArguments};
+pub use crate::actor::generated::checks::*;
+pub use crate::actor::generated::probes::{NotResult, NotWire, UndoProbe, WireProbe};
 pub use crate::actor::generated::{
     Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,
 };
@@ -40,3 +44,11 @@ pub use crate::state::visit::VisitFields;
 pub use crate::state::{
     Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, ShowFields, StateError,
 };
+
+/// The traits with which generated code looks at a reply. One import of all of them is cheaper to compile.
+pub mod replies {
+    pub use super::{
+        ErrByDebug as _, ErrByDisplay as _, ErrByName as _, ErrMasked as _, ErrUnmasked as _, NoError as _,
+        NotResult as _,
+    };
+}

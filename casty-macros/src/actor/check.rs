@@ -57,7 +57,7 @@ pub(crate) fn check(model: &mut Model, errors: &mut Errors) {
     let (mut parameter_handler, mut first) = (None::<Ident>, None::<Ident>);
     let mut messages: HashMap<String, Ident> = HashMap::new();
     let mut variants: HashMap<String, Ident> = HashMap::new();
-    model.handlers.retain(|handler| {
+    model.handlers.retain_mut(|handler| {
         let name = &handler.ident;
         if is_reserved(name) {
             errors.add(name, format!("every actor reference already has a method `{name}`: give the handler another name"));
@@ -66,7 +66,8 @@ pub(crate) fn check(model: &mut Model, errors: &mut Errors) {
         if let Some(cfg) = handler.cfgs.first().filter(|_| !is_local) {
             let message = "a handler cannot be conditional, because other nodes may send its message: put `#[cfg]` into its body, or write `#[actor(local)]`";
             errors.add(cfg, message);
-            return false;
+            handler.cfgs.clear();
+            handler.is_stub = true;
         }
         if handler.flow.is_some() && is_local {
             errors.add(name, "only an entity can store the steps of a flow: remove `local` and the type parameters of the actor");
@@ -140,7 +141,7 @@ mod tests {
         let mut errors = Errors::default();
         let mut model = Model::parse(block, crate::attr::Args::default(), &mut errors).unwrap();
         check(&mut model, &mut errors);
-        (model.handlers.len(), errors.messages())
+        (model.handlers.iter().filter(|handler| !handler.is_stub).count(), errors.messages())
     }
 
     #[test]

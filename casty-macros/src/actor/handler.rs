@@ -3,7 +3,8 @@
 use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::{ToTokens, quote, quote_spanned};
 use syn::{
-    Attribute, FnArg, Generics, Ident, ImplItemFn, Receiver, ReceiverKind, ReturnType, Safety, Type, Visibility,
+    Attribute, FnArg, GenericArgument, Generics, Ident, ImplItemFn, PathArguments, Receiver, ReceiverKind, ReturnType,
+    Safety, Type, Visibility,
 };
 
 use super::deferred::Deferred;
@@ -12,7 +13,7 @@ use super::model::last_ident;
 use super::namespace;
 use super::own_message::OwnMessage;
 use crate::path::Casty;
-use crate::{attr, self_type};
+use crate::{attr, editor, self_type, types};
 
 /// A method that handles a message.
 pub(crate) struct Handler {
@@ -28,6 +29,10 @@ pub(crate) struct Handler {
     pub(crate) flow: Option<Flow>,
     /// Whether this is the [handler of ends](Self::of_ends).
     pub(crate) ends_runs: bool,
+    /// Whether generated code leaves the method alone, because it has a mistake, or because the code is for an editor.
+    pub(crate) is_stub: bool,
+    /// Whether the method has its own `undo_on_err` or `retry_on_err`.
+    pub(crate) needs_result: bool,
     /// The type of the reply.
     pub(crate) reply: TokenStream,
     /// Whether the reply is a `ReplyStream`, or a `Result` with one.
@@ -135,6 +140,8 @@ impl Handler {
             own,
             flow: None,
             ends_runs: false,
+            is_stub: false,
+            needs_result: false,
             streams: mentions(&reply, "ReplyStream"),
             deferred,
             reply,
@@ -166,7 +173,7 @@ impl Handler {
                 flow.returns = self_type::resolve(ty, actor);
             }
         }
-        Ok(Self { flow: Some(flow), ..handler })
+        Ok(Self { is_stub: editor::is_asking(), flow: Some(flow), ..handler })
     }
 
     /// Returns the handler that passes the outcome of a run to `then`. It has no method, and only casty sends its message.
@@ -232,6 +239,18 @@ fn check_form(method: &ImplItemFn) -> syn::Result<()> {
         let message = "a handler cannot have generic parameters, because it handles one type of message";
         return Err(syn::Error::new_spanned(&sig.generics, message));
     }
+    for input in &sig.inputs {
+        // A type of the user may be called `Ctx` too, but hardly `Ctx<Self>`.
+        if let FnArg::Typed(input) = input
+            && last_ident(&input.ty).is_some_and(|name| name == "Ctx")
+            && mentions(&input.ty.to_token_stream(), "Self")
+        {
+            return Err(syn::Error::new_spanned(
+                &input.ty,
+                "a handler borrows its context: write `&mut Ctx<Self>` or `&Ctx<Self>`",
+            ));
+        }
+    }
     match &sig.safety {
         Safety::Unsafe(token) => {
             Err(syn::Error::new_spanned(token, "a handler cannot be `unsafe`, because the runtime calls it"))
@@ -266,17 +285,73 @@ fn arguments(method: &ImplItemFn) -> syn::Result<(Vec<Arg>, &Type)> {
 
 /// Returns an error if a message or a reply cannot have this type.
 pub(crate) fn check_owned(ty: &Type, what: &str) -> syn::Result<()> {
+    for part in types::contents(ty) {
+        let message = match part {
+            Type::Reference(reference) if !is_static(reference) => {
+                format!("{what} must be an owned value, not a reference: write `{}`", owned(&reference.elem))
+            }
+            Type::ImplTrait(_) => {
+                format!("the type of {what} is part of the actor's interface: name the type instead of writing `impl`")
+            }
+            Type::Path(_) if is_borrowed(part) => {
+                format!("{what} must be an owned value: use a type that borrows nothing")
+            }
+            _ => continue,
+        };
+        return Err(syn::Error::new_spanned(part, message));
+    }
+    Ok(())
+}
+
+/// Returns an error if the method takes or returns a `&'static str`. The compiler would report it several times, as a matter of lifetimes.
+pub(super) fn check_decodable(method: &ImplItemFn) -> syn::Result<()> {
+    let inputs = method
+        .sig
+        .inputs
+        .iter()
+        .filter_map(|input| if let FnArg::Typed(input) = input { Some(&input.ty) } else { None });
+    let output = if let ReturnType::Type(_, ty) = &method.sig.output { Some(ty) } else { None };
+    match inputs.chain(output).find_map(|ty| static_text(ty)) {
+        Some(text) => {
+            let message = "another node cannot decode a `&'static str`: write `String`, or `#[actor(local)]` if the actor never leaves its node";
+            Err(syn::Error::new_spanned(text, message))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Returns the first `&'static str` in a type.
+pub(super) fn static_text(ty: &Type) -> Option<&Type> {
+    let is_text = |ty: &Type| last_ident(ty).is_some_and(|name| name == "str");
+    types::contents(ty)
+        .into_iter()
+        .find(|part| matches!(part, Type::Reference(it) if is_static(it) && is_text(&it.elem)))
+}
+
+/// Returns whether an argument of the type is a reference or a lifetime other than `'static`, as in `Cow<'_, str>`.
+fn is_borrowed(ty: &Type) -> bool {
     match ty {
-        Type::Reference(reference) if !is_static(reference) => {
-            let message = format!("{what} must be an owned value, not a reference");
-            Err(syn::Error::new_spanned(ty, message))
-        }
-        Type::ImplTrait(_) => {
-            let message =
-                format!("the type of {what} is part of the actor's interface: name the type instead of writing `impl`");
-            Err(syn::Error::new_spanned(ty, message))
-        }
-        _ => Ok(()),
+        Type::Reference(reference) => !is_static(reference),
+        Type::Path(ty) => ty.path.segments.iter().any(|segment| {
+            let PathArguments::AngleBracketed(arguments) = &segment.arguments else { return false };
+            arguments.args.iter().any(|argument| match argument {
+                GenericArgument::Lifetime(lifetime) => lifetime.ident != "static",
+                GenericArgument::Type(ty) => is_borrowed(ty),
+                _ => false,
+            })
+        }),
+        _ => false,
+    }
+}
+
+/// Returns the type that owns a borrowed value.
+fn owned(borrowed: &Type) -> String {
+    match (borrowed, &*types::text(&borrowed.to_token_stream())) {
+        (Type::Slice(slice), _) => format!("Vec<{}>", types::text(&slice.elem.to_token_stream())),
+        (Type::TraitObject(_), text) => format!("Box<{text}>"),
+        (_, "str") => "String".to_owned(),
+        (_, "Path") => "PathBuf".to_owned(),
+        (_, text) => text.to_owned(),
     }
 }
 

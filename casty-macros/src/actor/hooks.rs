@@ -77,7 +77,7 @@ impl Hook {
         if !sig.generics.params.is_empty() {
             return Err(wrong(&sig.generics, "cannot have generic parameters"));
         }
-        if let Some(cfg) = attr::find(&method.attrs, &["cfg", "cfg_attr"]) {
+        if let Some(cfg) = attr::find(&method.attrs, &["cfg"]) {
             return Err(wrong(cfg, "cannot be conditional"));
         }
         if kind == HookKind::Error
@@ -140,7 +140,9 @@ fn check_output(kind: HookKind, output: &ReturnType) -> Result<(), &'static str>
         ReturnType::Default => None,
     };
     match (kind, last.as_deref()) {
-        (HookKind::Start, Some("Result")) | (HookKind::Error, Some("Directive")) => Ok(()),
+        // The name of a type that is not primitive may be an alias of `Result`.
+        (HookKind::Start, Some(name)) if name.starts_with(char::is_uppercase) => Ok(()),
+        (HookKind::Error, Some("Directive")) => Ok(()),
         (HookKind::Start, _) => Err("must return a `Result`"),
         (HookKind::Error, _) => Err("must return a `Directive`"),
         (HookKind::Stop | HookKind::Terminated, _) if is_unit(output) => Ok(()),

@@ -1,52 +1,63 @@
 //! The macro `#[actor]`.
 
+mod block;
 mod bounds;
 mod check;
 mod construct;
 mod deferred;
 mod expand;
 mod flow;
+pub(crate) mod forgotten;
+mod getter;
 mod handler;
 mod hooks;
 mod model;
 mod namespace;
 mod own_message;
 mod second_block;
+mod source;
+mod stub;
 
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 
 use crate::attr::{Args, RETRY_ON_ERR, UNDO_ON_ERR, take_flag};
 use crate::errors::Errors;
-use crate::fallback;
 use crate::path::with_crate;
+use crate::{fallback, recover};
+use block::Block;
 use model::Model;
 
 /// Expands `#[actor(args)] item`.
 ///
-/// If a handler has a mistake, no code is generated for it. The code for the rest of the actor is generated, so that the user's
+/// If a handler has a mistake, it gets a stub. The code for the rest of the actor is generated, so that the user's
 /// other code compiles as far as possible.
 pub(crate) fn expand(mut args: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
+    let written = args.clone();
     let undo_on_err = take_flag(&mut args, UNDO_ON_ERR);
     let retry_on_err = take_flag(&mut args, RETRY_ON_ERR);
-    let args = Args { undo_on_err, retry_on_err, ..errors.take(Args::parse(args)).unwrap_or_default() };
+    let args = Args { undo_on_err, retry_on_err, ..Args::recover(args, &mut errors) };
     let krate = args.krate.clone();
-    with_crate(krate.as_ref(), || expand_with(args, item, errors))
+    with_crate(krate.as_ref(), || expand_with(args, &written, item, errors))
 }
 
-fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream {
+fn expand_with(args: Args, written: &TokenStream, item: TokenStream, mut errors: Errors) -> TokenStream {
     if let Some(version) = &args.version {
         errors.add(version, "an actor has no version: set a version on its messages or on its state");
     }
     if let Some(argument) = &args.self_describing {
         errors.add(argument, "`self_describing` belongs to `#[message(…)]`, or to a field: `#[self_describing]`");
     }
-    let mut model = match Model::parse(item.clone(), args, &mut errors) {
+    let block = Block::parse(item.clone(), args.krate.as_ref());
+    if let Some(both) = block.as_ref().ok().and_then(|block| block.split(written, args.krate.as_ref())) {
+        return both;
+    }
+    let mut model = match block.and_then(|block| Model::of(block, args, &mut errors)) {
         Ok(model) => model,
         Err(error) => {
             errors.push(error);
-            return fallback::with_errors(errors.into_error(), item);
+            return fallback::with_errors(errors.into_error(), recover::without_attributes(item, block::MARKERS));
         }
     };
     if second_block::is_second(&item, &model.ident) {

@@ -4,17 +4,21 @@ use proc_macro2::TokenStream;
 use quote::ToTokens;
 use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Type};
 
-use super::construct;
+use super::block::{self, Block};
 use super::flow::{Flow, Rules, take_input};
-use super::handler::Handler;
+use super::handler::{Handler, check_decodable};
 use super::hooks::{Hook, HookKind};
+use super::{construct, stub};
 use crate::attr::{self, Args};
 use crate::errors::Errors;
+use crate::{editor, types};
 
 /// An actor: an `impl` block with handlers.
 pub(crate) struct Model {
     /// The block, without the attributes that the macro reads.
     pub(crate) block: ItemImpl,
+    /// The items of the block that do not parse.
+    pub(crate) broken: Vec<TokenStream>,
     /// The name of the type. The names of the generated types start with it.
     pub(crate) ident: Ident,
     /// The arguments of the attribute.
@@ -30,13 +34,14 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    /// Parses the block. Mistakes in methods are added to `errors`, and these methods are left out.
+    #[cfg(test)]
     pub(crate) fn parse(item: TokenStream, args: Args, errors: &mut Errors) -> syn::Result<Self> {
-        let refused = |error: syn::Error| {
-            let message = format!("put `#[actor]` on the `impl` block with the actor's handlers: {error}");
-            syn::Error::new(error.span(), message)
-        };
-        let mut block: ItemImpl = syn::parse2(item).map_err(refused)?;
+        Self::of(Block::parse(item, None)?, args, errors)
+    }
+
+    /// Reads the methods of a block. Their mistakes are added to `errors`, and such handlers become stubs.
+    pub(super) fn of(block: Block, args: Args, errors: &mut Errors) -> syn::Result<Self> {
+        let Block { parsed: mut block, broken } = block;
         if let Some((path, _)) = &block.trait_ {
             let message = "put the handlers into an `impl` block of the type itself, not of a trait";
             return Err(syn::Error::new_spanned(path, message));
@@ -44,6 +49,7 @@ impl Model {
         let Some(ident) = last_ident(&block.self_ty).cloned() else {
             return Err(syn::Error::new_spanned(&block.self_ty, "an actor must be a struct or an enum"));
         };
+        let is_local = args.local.is_some() || !block.generics.params.is_empty();
         let actor = (*block.self_ty).clone();
         let (mut handlers, mut hooks, mut creates, mut new_args) = (Vec::new(), Vec::new(), false, None);
         for item in &mut block.items {
@@ -75,6 +81,13 @@ impl Model {
                             "the arguments of a flow form its message: write `#[message(flow)]`",
                         )),
                     };
+                    // The outcome of the older form of flows stays on its node.
+                    let is_sent = !is_local && (is_flow.is_none() || typed.is_some());
+                    let parsed = if is_sent { check_decodable(method).and(parsed) } else { parsed };
+                    let stub = parsed
+                        .as_ref()
+                        .err()
+                        .and_then(|error| stub::of(method, message.is_some(), &actor, Some(error)));
                     let mut handler = errors.take(parsed);
                     match &mut handler {
                         Some(handler) if handler.flow.is_some() => {
@@ -83,7 +96,9 @@ impl Model {
                                 errors.push(syn::Error::new(at, message));
                             }
                         }
-                        Some(handler) if handler.is_result => {
+                        // Any other name may be an alias of `Result`.
+                        Some(handler) if handler.deferred.is_none() && !types::is_primitive(&handler.reply) => {
+                            handler.needs_result = undo_on_err.or(retry_on_err).is_some();
                             handler.undo_on_err = undo_on_err.or(args.undo_on_err);
                             handler.retries_on_err = retry_on_err.or(args.retry_on_err).is_some();
                         }
@@ -97,13 +112,16 @@ impl Model {
                         }
                         None => {}
                     }
-                    handlers.extend(handler);
+                    handlers.extend(handler.or(stub));
                     for input in method.sig.inputs.iter_mut().filter(|_| message.is_some()) {
                         if let FnArg::Typed(input) = input {
                             attr::take(&mut input.attrs, attr::SELF_DESCRIBING);
                         }
                     }
-                    if let Some(typed) = typed {
+                    // An editor shows the signature as it is written.
+                    if let Some(typed) = typed
+                        && !editor::is_asking()
+                    {
                         take_input(method, &typed);
                     }
                 }
@@ -114,7 +132,14 @@ impl Model {
                 }
             }
         }
-        Ok(Self { block, ident, args, handlers, hooks, creates, new_args })
+        block::seal(&mut block);
+        for method in broken.iter().filter_map(block::salvage) {
+            creates |= is_new_from_id(&method, &ident);
+            if let Some(marker) = attr::find(&method.attrs, block::MARKERS) {
+                handlers.extend(stub::of(&method, !marker.path().is_ident("handler"), &actor, None));
+            }
+        }
+        Ok(Self { block, broken, ident, args, handlers, hooks, creates, new_args })
     }
 
     /// Returns whether the actor has generic parameters.
@@ -141,6 +166,11 @@ enum Role {
 fn take_role(method: &mut ImplItemFn, hook: Option<HookKind>, errors: &mut Errors) -> Role {
     let handler = attr::take(&mut method.attrs, "handler");
     let message = attr::take(&mut method.attrs, "message");
+    for name in block::MARKERS {
+        while let Some(again) = attr::take(&mut method.attrs, name) {
+            errors.add(again, format!("this method has `#[{name}]` twice: remove one"));
+        }
+    }
     let wrong = match (&handler, &message, hook) {
         (Some(attr), _, Some(_)) | (None, Some(attr), Some(_)) => {
             let (name, attribute) = (&method.sig.ident, attr.path().to_token_stream());
@@ -164,13 +194,14 @@ fn take_role(method: &mut ImplItemFn, hook: Option<HookKind>, errors: &mut Error
         (None, None, None) => Role::Plain,
         (_, message, None) => Role::Handler { message: message.map(Box::new) },
     };
-    match wrong {
-        Some(error) => {
-            errors.push(error);
-            Role::Plain
+    if let Some(error) = wrong {
+        errors.push(error);
+        // The signature of a hook that was meant as a handler would be a second error.
+        if hook.is_some() {
+            return Role::Plain;
         }
-        None => role,
     }
+    role
 }
 
 /// Returns the attribute that disables lints about the signature of a method. The macro prescribes the signature, so the user
@@ -254,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn methods_with_mistakes_are_reported_and_left_out() {
+    fn methods_with_mistakes_are_reported_and_keep_their_messages() {
         let (model, errors) = parse(quote! {
             impl A {
                 #[handler] fn none(&mut self) {}
@@ -264,7 +295,7 @@ mod tests {
                 #[handler] fn fine(&self, msg: Fine) {}
             }
         });
-        assert_eq!(model.handlers.len(), 1);
+        assert_eq!(model.handlers.iter().map(|handler| handler.is_stub).collect::<Vec<_>>(), [true, false, false]);
         assert_eq!(errors.len(), 4);
     }
 }

@@ -1,10 +1,14 @@
 //! The module with the messages of an actor's `#[message]` methods, so that two actors can have methods of one name.
 
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Mutex, PoisonError};
 
 use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, format_ident, quote};
 use syn::{Ident, ItemImpl, Path, Visibility};
+
+use crate::editor;
 
 /// Types, traits and variants of Rust's prelude. Messages with these names are not imported beside the actor, where they would hide
 /// the others.
@@ -128,10 +132,30 @@ pub(super) fn module(actor: &Ident) -> Ident {
 
 /// Returns the name under which the module is defined. `#[actor]` imports from it, and an import cannot use a name that a glob import
 /// has too: a nested module with `use super::*` may have another actor of this name.
+///
+/// The compiler checks all users of a module again when its name changes. So the name has only the position of the block among those of
+/// its file and its type name, which an edit of the block does not change.
 pub(super) fn definition(actor: &Ident, block: &ItemImpl) -> Ident {
+    static BLOCKS: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
+    let module = module(actor);
+    if editor::is_asking() {
+        // Its process sees each version of a block, so it has no positions.
+        return format_ident!("__{module}_{:x}", hash(block.to_token_stream().to_string()));
+    }
+    let file = proc_macro::is_available().then(|| actor.span().unwrap().file()).unwrap_or_default();
+    // Errors show the name, so it must not depend on the folder of the package.
+    let file: Vec<_> = file.rsplit(['/', '\\']).take(3).collect();
+    let place = hash((std::env::var("CARGO_PKG_NAME").ok(), file, module.to_string()));
+    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    let position = blocks.entry(place).or_default();
+    *position += 1;
+    format_ident!("__{module}_{:x}", hash((place, position)))
+}
+
+fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
-    block.to_token_stream().to_string().hash(&mut hasher);
-    format_ident!("__{}_{:x}", module(actor), hasher.finish())
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// Returns the visibility for an item in a module that is `depth` levels below the place where `vis` was written.

@@ -3,6 +3,7 @@
 use proc_macro2::TokenStream;
 use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, PatType, Type, Visibility};
 
+use super::getter;
 use super::handler::{Arg, check_owned};
 use crate::{attr, self_type};
 
@@ -10,6 +11,8 @@ use crate::{attr, self_type};
 pub(crate) struct OwnMessage {
     /// The name of the struct.
     pub(crate) ident: Ident,
+    /// Whether a type of the user has the same name.
+    pub(crate) shares_name: bool,
     /// The visibility of the struct and its fields.
     pub(crate) vis: Visibility,
     /// The fields, in the order of the arguments.
@@ -66,7 +69,8 @@ impl OwnMessage {
             }
         };
         let derives = attr::take_derives(&mut meta);
-        Ok((Self { ident, vis, fields, args: meta, derives }, args))
+        let shares_name = getter::shares_name(method, &ident, &fields, actor);
+        Ok((Self { ident, shares_name, vis, fields, args: meta, derives }, args))
     }
 }
 

@@ -33,7 +33,8 @@ pub(crate) fn check(model: &Model, errors: &mut Errors) {
     }
 }
 
-fn derive_of_serde(attr: &Attribute) -> Option<Path> {
+/// Returns the first of serde's traits that the attribute derives.
+pub(super) fn derive_of_serde(attr: &Attribute) -> Option<Path> {
     if !attr.path().is_ident("derive") {
         return None;
     }

@@ -5,10 +5,13 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, Data, DeriveInput, Visibility};
 
 use super::Parts;
-use super::format;
 use super::model::Model;
+use super::{check, format};
 use crate::path::{self, Casty};
-use crate::self_type;
+use crate::{editor, self_type, types};
+
+/// The most fields that casty's `Arguments` can serialize.
+const LISTED_FIELDS: usize = 16;
 
 /// Returns serde's traits, `Message` and `WireMessage` for the message at `path`.
 pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
@@ -16,14 +19,19 @@ pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
         return Parts { derives: TokenStream::new(), impls: local(model, at) };
     }
     let types = model.field_types();
-    // The type of a field may contain `$crate` if it comes from `macro_rules!`. Such a type cannot be written into the text of
-    // serde's `bound`.
-    let checked = !types.is_empty()
-        && model.args.self_describing.is_none()
-        && !model.has_attributes_of_serde()
-        && !types.iter().any(|ty| ty.to_token_stream().to_string().contains("$crate"));
     let wire = wire_message(model, at);
-    if checked {
+    let is_plain = model.args.self_describing.is_none() && !model.has_attributes_of_serde();
+    if is_plain && editor::is_asking() {
+        let serde = serde_stubs(model, at);
+        return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
+    }
+    // Stored fingerprints depend on how a message gets its serde code, and the releases give these types the derives.
+    let is_plain = is_plain && !types.iter().any(|ty| ty.to_token_stream().to_string().contains("$crate"));
+    if is_plain && model.is_of_method && types.len() <= LISTED_FIELDS {
+        let serde = listed_serde(model, at);
+        return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
+    }
+    if is_plain && !types.is_empty() {
         let serde = checked_serde(model, at);
         return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
     }
@@ -37,6 +45,67 @@ pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
     }
     let serde = self_describing_serde(at);
     Parts { derives: quote!(#derives #[serde(remote = "Self")]), impls: quote!(#serde #wire) }
+}
+
+/// Implements serde's traits for the message of a method, with much less code than the derives have.
+fn listed_serde(model: &Model, at: &TokenStream) -> TokenStream {
+    let casty = Casty;
+    let name = model.item.ident.to_string();
+    let fields: Vec<_> = model.fields().into_iter().filter_map(|field| field.ident.as_ref()).collect();
+    let names = fields.iter().map(|field| syn::ext::IdentExt::unraw(*field).to_string());
+    let names = quote!(#name, &[#(#names),*]);
+    let types: Vec<_> = model.field_types().iter().map(ToTokens::to_token_stream).collect();
+    let checks: TokenStream = types.iter().map(types::check_argument).collect();
+    let types = types::list(&types);
+    let values = types::list(&fields.iter().map(|field| quote!(&self.#field)).collect::<Vec<_>>());
+    let variables: Vec<_> = (0..fields.len()).map(|at| quote::format_ident!("__field{at}")).collect();
+    let pattern = types::list(&variables);
+    let impls = quote! {
+        #[automatically_derived]
+        impl #casty::serde::Serialize for #at {
+            fn serialize<__S: #casty::serde::Serializer>(&self, __to: __S) -> ::core::result::Result<__S::Ok, __S::Error> {
+                #casty::Arguments::<#types>::casty_write(__to, #names, #values)
+            }
+        }
+
+        #[automatically_derived]
+        impl<'de> #casty::serde::Deserialize<'de> for #at {
+            fn deserialize<__D: #casty::serde::Deserializer<'de>>(__from: __D) -> ::core::result::Result<Self, __D::Error> {
+                #casty::Arguments::<#types>::casty_read(__from, #names, |#pattern| Self { #(#fields: #variables),* })
+            }
+        }
+    };
+    if checks.is_empty() {
+        return impls;
+    }
+    quote! {
+        const _: () = {
+            #[allow(unused_imports)]
+            use #casty::NotArguments as _;
+            #impls
+            #checks
+        };
+    }
+}
+
+/// Returns stubs of serde's traits, unless the user derives them.
+fn serde_stubs(model: &Model, at: &TokenStream) -> Option<TokenStream> {
+    if model.args.local.is_some() || model.item.attrs.iter().any(|attr| check::derive_of_serde(attr).is_some()) {
+        return None;
+    }
+    let casty = Casty;
+    let (impl_generics, ty_generics, where_clause) = model.item.generics.split_for_impl();
+    let mut with_input = model.item.generics.clone();
+    with_input.params.insert(0, syn::parse_quote!('__de));
+    let (with_input, ..) = with_input.split_for_impl();
+    Some(quote! {
+        impl #impl_generics #casty::serde::Serialize for #at #ty_generics #where_clause {
+            fn serialize<__S: #casty::serde::Serializer>(&self, _: __S) -> ::core::result::Result<__S::Ok, __S::Error> { loop {} }
+        }
+        impl #with_input #casty::serde::Deserialize<'__de> for #at #ty_generics #where_clause {
+            fn deserialize<__D: #casty::serde::Deserializer<'__de>>(_: __D) -> ::core::result::Result<Self, __D::Error> { loop {} }
+        }
+    })
 }
 
 /// Implements serde's traits for a message that describes itself. With `remote = "Self"`, the derives generate inherent functions.
@@ -95,7 +164,9 @@ pub(super) fn stubs(model: &Model, at: &TokenStream) -> TokenStream {
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
     let predicates = where_clause.map(|clause| clause.predicates.iter()).into_iter().flatten();
     let predicates = quote!(where #(#predicates,)* Self: ::core::marker::Send + 'static);
+    let serde = serde_stubs(model, at);
     quote! {
+        #serde
         impl #impl_generics #casty::Message for #at #ty_generics #predicates {}
         impl #impl_generics #casty::WireMessage for #at #ty_generics #predicates {
             const NAME: &'static str = "";
@@ -160,7 +231,7 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
 ///
 /// A plain derive reports such a field four times, in serde's terms. Here the derive is on a copy, `__Copy`, and its functions
 /// exist only if all fields support serde. If one does not, `__Copy::serialize` means the function of the trait `NotSerde`, which
-/// compiles without an error. Only the bounds of `impl Checked` then report the field. The traits of the item itself have no such
+/// compiles without an error. Only the checks then report the field. The traits of the item itself have no
 /// bounds, because the bounds of two messages that contain each other would form a cycle.
 fn checked_serde(model: &Model, at: &TokenStream) -> TokenStream {
     let (casty, item) = (Casty, &model.item);
@@ -170,13 +241,17 @@ fn checked_serde(model: &Model, at: &TokenStream) -> TokenStream {
     let copy = self_type::resolve(copy(item), &me);
     // With `for<'a>` the compiler accepts a bound that does not hold. The bound is then checked only where it is used.
     let (serde, field) = (path::serde(), path::serde_field());
-    let bounds: Vec<String> = types.iter().map(|ty| format!("for<'a> {ty}: {field}")).collect();
+    // A type in the text of a bound has no place, so an unknown one would be reported a second time.
+    let aliases: Vec<_> = (0..types.len()).map(|at| quote::format_ident!("__Type{at}")).collect();
+    let bounds: Vec<String> = aliases.iter().map(|ty| format!("for<'a> {ty}: {field}")).collect();
     let bounds = bounds.join(", ");
-    let checks = types.iter().map(|ty| casty.wire_bound(ty));
+    let checks = types.iter().map(types::check_field);
     quote! {
         const _: () = {
             #[allow(unused_imports)]
             use #casty::NotSerde as _;
+
+            #(#[allow(dead_code)] type #aliases = #types;)*
 
             #[allow(dead_code, unused_qualifications)]
             #[derive(#casty::serde::Serialize, #casty::serde::Deserialize)]
@@ -202,8 +277,7 @@ fn checked_serde(model: &Model, at: &TokenStream) -> TokenStream {
                 }
             }
 
-            #[automatically_derived]
-            impl #casty::Checked for #at where #(#checks,)* {}
+            #(#checks)*
         };
     }
 }

@@ -9,21 +9,30 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
 use syn::{DeriveInput, LitStr};
 
-use crate::attr::Args;
+use crate::attr::{Args, SELF_DESCRIBING};
 use crate::errors::Errors;
-use crate::fallback;
 use crate::path::with_crate;
+use crate::{fallback, recover};
 use model::Model;
 
 /// Expands `#[message(args)] item`.
 pub(crate) fn expand(args: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let args = errors.take(Args::parse(args)).unwrap_or_default();
+    let args = Args::recover(args, &mut errors);
     let krate = args.krate.clone();
     with_crate(krate.as_ref(), || expand_with(args, item, errors))
 }
 
 fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream {
+    if syn::parse2::<DeriveInput>(item.clone()).is_err()
+        && let Some(parsed) = recover::item(&item)
+    {
+        let name = parsed.ident.to_token_stream();
+        let stubs = expand::stubs(&Model::new(parsed, args), &name);
+        let item = recover::without_attributes(item, &["serde", SELF_DESCRIBING]);
+        let guard = fallback::unparsed();
+        return fallback::with_errors(errors.into_error(), quote!(#item #stubs #guard));
+    }
     let model = match Model::parse(item.clone(), args) {
         Ok(model) => model,
         Err(error) => {
@@ -53,10 +62,10 @@ pub(crate) fn expand_outside(
     path: &TokenStream,
 ) -> Parts {
     let mut errors = Errors::default();
-    let mut args = errors.take(Args::parse(args)).unwrap_or_default();
+    let mut args = Args::recover(args, &mut errors);
     let name = module.map(|module| LitStr::new(&format!("{}::{}", module.value(), item.ident), module.span()));
     args.name = args.name.or(name);
-    parts(&Model::new(item, args), path, errors)
+    parts(&Model { is_of_method: true, ..Model::new(item, args) }, path, errors)
 }
 
 fn parts(model: &Model, path: &TokenStream, mut errors: Errors) -> Parts {

@@ -12,6 +12,8 @@ pub(crate) struct Model {
     pub(crate) item: DeriveInput,
     /// The arguments of the attribute.
     pub(crate) args: Args,
+    /// Whether its fields are the arguments of a method.
+    pub(crate) is_of_method: bool,
 }
 
 impl Model {
@@ -35,7 +37,7 @@ impl Model {
                 field.attrs.push(path::self_describing());
             }
         }
-        Self { item, args }
+        Self { item, args, is_of_method: false }
     }
 
     /// Returns the types of all fields, in order.

@@ -28,8 +28,8 @@ pub(crate) struct MapArg {
 
 /// `status`, or `name: Type = path`.
 pub(crate) struct IndexArg {
-    name: Ident,
-    function: Option<(Type, Path)>,
+    pub(super) name: Ident,
+    pub(super) function: Option<(Type, Path)>,
 }
 
 impl Parse for MapArg {
@@ -77,7 +77,7 @@ impl IndexArg {
     }
 
     /// Returns the type of its values, unless it names a field that does not exist.
-    fn ty<'a>(&'a self, fields: &[Field<'a>]) -> Option<&'a Type> {
+    pub(super) fn ty<'a>(&'a self, fields: &[Field<'a>]) -> Option<&'a Type> {
         self.function.as_ref().map(|(ty, _)| ty).or_else(|| self.field(fields).map(|field| field.ty))
     }
 }
@@ -123,8 +123,6 @@ pub(super) fn check<'a>(model: &'a Model, fields: &mut [Field<'a>], errors: &mut
 /// The additional code for a state with maps or indexes.
 #[derive(Default)]
 pub(super) struct Code {
-    /// Bounds of `Persistent`.
-    pub(super) checks: TokenStream,
     /// Items of `Persistent`.
     pub(super) items: TokenStream,
     /// The `impl` with the constants of the indexes.
@@ -157,13 +155,7 @@ pub(super) fn code(model: &Model, fields: &[Field<'_>]) -> Code {
             quote!(values.field(&self.#name);)
         }
     });
-    let index_checks = args.indexes.iter().filter_map(|index| {
-        let ty = index.ty(fields)?;
-        let is_key = casty.bound(ty, "SortKey");
-        Some(quote!(#is_key,))
-    });
     Code {
-        checks: index_checks.collect(),
         items: quote! {
             const __DECLARED: &'static #casty::Declared = &#casty::Declared {
                 maps: &[#(#declared),*],

@@ -3,26 +3,19 @@
 use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 
+use super::bounds::Bounds;
 use super::check::{Field, FieldDefault, unraw};
 use super::data;
 use super::model::Model;
 use crate::path::Casty;
 
-/// Returns the item and its `impl Persistent`.
+/// Returns `impl Persistent`.
 pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let (casty, item, ident) = (Casty, &model.item, &model.item.ident);
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
     let predicates = where_clause.map(|clause| clause.predicates.iter()).into_iter().flatten();
-    let checks = fields
-        .iter()
-        .map(|field| if field.map.is_some() { casty.bound(field.ty, "MapField") } else { casty.wire_bound(field.ty) });
-    // With `for<'a>` the compiler accepts a bound that does not hold. The check above then reports it once.
-    let serde = quote!(#casty::serde);
-    let given = fields.iter().map(|Field { ty, map, .. }| match map {
-        Some(_) => quote!(for<'a> #ty: #casty::MapField),
-        None => quote!(for<'a> #ty: #serde::Serialize + #serde::de::DeserializeOwned),
-    });
-    let data::Code { checks: data_checks, items: data_items, constants } = data::code(model, fields);
+    let Bounds { checks, bounds } = Bounds::of(model, fields);
+    let data::Code { items: data_items, constants } = data::code(model, fields);
     let (layout, load) = (layout(model, fields), load(model, fields));
     let events = Events::of(model);
     let (event_checks, replay, emits) = (events.checks, events.replay, events.emits);
@@ -70,17 +63,13 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let back_to = model.args.back_to.as_ref().and_then(|literal| literal.base10_parse::<u32>().ok());
     let back_to =
         back_to.map(|it| quote!(const __BACK_TO: ::core::option::Option<u32> = ::core::option::Option::Some(#it);));
-    quote! {
-        #item
-
+    let implementation = quote! {
         #[automatically_derived]
         impl #impl_generics #casty::Persistent for #ident #ty_generics
         where
             #(#predicates,)*
-            #(#checks,)*
-            #(#given,)*
+            #(#bounds,)*
             #event_checks
-            #data_checks
         {
             const LAYOUT: &'static #casty::Layout = &#layout;
             const __KEEPS_ALL: bool = #keeps_all;
@@ -112,9 +101,33 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             #replay
             #data_items
         }
-
+    };
+    quote! {
+        const _: () = {
+            #checks
+            #implementation
+        };
         #emits
         #constants
+    }
+}
+
+/// Returns code that uses each field that the arguments name, so that an editor completes, finds and renames it there.
+pub(crate) fn mentions(model: &Model) -> TokenStream {
+    let Model { item, args, .. } = model;
+    let mut names: Vec<_> = args.named.iter().chain(&args.except).collect();
+    names.extend(args.maps.iter().map(|map| &map.field));
+    names.extend(args.defaults.iter().map(|default| &default.field));
+    names.extend(args.renamed.iter().map(|renamed| &renamed.new));
+    names.extend(args.indexes.iter().filter(|index| index.function.is_none()).map(|index| &index.name));
+    let ident = &item.ident;
+    let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
+    quote! {
+        const _: () = {
+            fn mentions #impl_generics (_actor: &#ident #ty_generics) #where_clause {
+                #(let _ = &_actor.#names;)*
+            }
+        };
     }
 }
 
@@ -300,7 +313,7 @@ fn load(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     }
 }
 
-/// Returns the item with a stub of `Persistent`, for an item with mistakes.
+/// Returns a stub of `Persistent`, for an item with mistakes.
 pub(crate) fn stub(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let (casty, item, ident) = (Casty, &model.item, &model.item.ident);
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
@@ -314,7 +327,6 @@ pub(crate) fn stub(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let constants =
         data::constants(model, fields, |_| quote!(#casty::IndexOf { name: "", describe: ::std::string::String::new }));
     quote! {
-        #item
         #emits
         #constants
         impl #impl_generics #casty::Persistent for #ident #ty_generics #where_clause {

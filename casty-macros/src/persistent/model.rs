@@ -6,6 +6,7 @@ use syn::{Data, DeriveInput, Ident, LitInt, Member, Path, Token, Type, parenthes
 
 use super::data::{IndexArg, MapArg};
 use crate::attr;
+use crate::errors::Errors;
 
 /// A type with persistent fields.
 pub(crate) struct Model {
@@ -74,31 +75,46 @@ pub(crate) struct Migration {
 const SNAPSHOT_EVERY: u32 = 1000;
 
 impl Model {
-    /// Parses the arguments and the struct.
+    #[cfg(test)]
     pub(crate) fn parse(args: TokenStream, item: TokenStream) -> syn::Result<Self> {
-        let refused = |error: syn::Error| {
-            syn::Error::new(error.span(), format!("put `#[persistent]` on the struct of an actor: {error}"))
-        };
-        let (mut item, mut self_describing): (DeriveInput, _) = (syn::parse2(item).map_err(refused)?, Vec::new());
+        let mut errors = Errors::default();
+        let model = Self::new(Args::recover(args, &mut errors), syn::parse2(item)?);
+        errors.into_error().map_or(Ok(model), Err)
+    }
+
+    /// Removes the attributes that the macro reads from the struct.
+    pub(crate) fn new(args: Args, mut item: DeriveInput) -> Self {
+        let mut self_describing = Vec::new();
         if let Data::Struct(data) = &mut item.data {
             for (member, field) in data.fields.clone().members().zip(&mut data.fields) {
                 self_describing.extend(attr::take(&mut field.attrs, attr::SELF_DESCRIBING).map(|_| member));
             }
         }
-        Ok(Self { item, args: Args::parse.parse2(args)?, self_describing })
+        Self { item, args, self_describing }
     }
 }
 
 impl Args {
-    fn parse(input: ParseStream<'_>) -> syn::Result<Self> {
+    /// Parses the arguments, and skips each one that has a mistake.
+    pub(crate) fn recover(tokens: TokenStream, errors: &mut Errors) -> Self {
         let mut args = Self::default();
-        while !input.is_empty() {
-            args.argument(input)?;
-            if !input.is_empty() {
-                input.parse::<Token![,]>()?;
+        let mut first = None;
+        let all = |input: ParseStream<'_>| {
+            while !input.is_empty() {
+                let mut parsed = args.argument(input);
+                if parsed.is_ok() && !input.is_empty() {
+                    parsed = input.parse::<Token![,]>().map(drop);
+                }
+                if let Err(error) = parsed {
+                    first.get_or_insert(error);
+                    while !input.is_empty() && !attr::is_comma(&input.parse()?) {}
+                }
             }
-        }
-        Ok(args)
+            Ok(())
+        };
+        let rest = all.parse2(tokens);
+        errors.take(first.map_or(rest, Err));
+        args
     }
 
     fn argument(&mut self, input: ParseStream<'_>) -> syn::Result<()> {

@@ -57,7 +57,8 @@ pub fn show_message<M: WireMessage + serde::Serialize>(bytes: &[u8], show: &mut 
 #[diagnostic::on_unimplemented(
     message = "the reply type `{Self}` cannot be sent to another node",
     label = "this reply is not `Serialize` and `Deserialize`",
-    note = "put `#[message]` on its definition, or `#[actor(local)]` on an actor that never leaves its node"
+    note = "if it is your type, put `#[message]` on its definition; a type of another crate may need the feature `serde` of that crate",
+    note = "an actor that never leaves its node can use any type: write `#[actor(local)]`"
 )]
 pub trait WireReply: Send + Sized + 'static {
     /// Returns the shape of the encoded reply.

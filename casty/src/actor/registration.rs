@@ -176,7 +176,7 @@ impl<A: Registered + FromId> Probe<A> {
 pub trait NotAnEntity {
     /// Used only if `A` does not compile.
     const NAME: &'static str = "";
-    /// Used only if `A` does not compile, because one of its messages cannot be sent to another node.
+    /// Used only if `A` does not compile.
     const MESSAGES: &'static [MessageOf] = &[];
     /// Used only if `A` does not compile.
     const REMOTE: Option<&'static dyn RemoteType> = None;

@@ -15,10 +15,12 @@ pub mod actor {
     mod privacy;
     mod references_in_messages;
     mod renamed_crate;
+    mod spellings;
     mod supervision;
 }
 
 mod message {
+    mod arguments;
     mod format;
     mod shapes;
 }

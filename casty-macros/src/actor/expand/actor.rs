@@ -10,6 +10,7 @@ use crate::actor::handler::Handler;
 use crate::actor::hooks::{Hook, HookKind};
 use crate::actor::model::Model;
 use crate::path::{Casty, place};
+use crate::types;
 
 /// Returns `impl Actor for Account`, `FromId` if the actor has `new`, and `WatchesOthers` if it has `on_terminated`.
 ///
@@ -72,10 +73,11 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
 /// Returns the list of the actor's flows, if it has any.
 fn flows(model: &Model) -> Option<TokenStream> {
     let casty = Casty;
-    let flows = model.handlers.iter().filter_map(|Handler { flow, message, ident, .. }| {
-        let Flow { steps, rules, then, .. } = flow.as_ref()?;
-        let steps = &steps.listed;
-        let rules = rules.as_ref().map(|Rules { at_once, interval, deadline, keep }| {
+    let flows = model.handlers.iter().filter(|handler| !handler.is_stub).filter_map(
+        |Handler { flow, message, ident, .. }| {
+            let Flow { steps, rules, then, .. } = flow.as_ref()?;
+            let steps = &steps.listed;
+            let rules = rules.as_ref().map(|Rules { at_once, interval, deadline, keep }| {
             let has_then = then.is_some();
             let [interval, deadline] = [interval, deadline].map(|time| match time {
                 Some(millis) => quote!(::core::option::Option::Some(#millis)),
@@ -90,9 +92,10 @@ fn flows(model: &Model) -> Option<TokenStream> {
             });
             quote!(.rules(#casty::RunRules { #rules }, |types| #types))
         });
-        let method = syn::ext::IdentExt::unraw(ident).to_string();
-        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method) #rules))
-    });
+            let method = syn::ext::IdentExt::unraw(ident).to_string();
+            Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method) #rules))
+        },
+    );
     let flows: Vec<_> = flows.collect();
     (!flows.is_empty()).then(|| quote!(const __FLOWS: &'static [#casty::FlowOf] = &[#(#flows),*];))
 }
@@ -102,6 +105,12 @@ fn flows(model: &Model) -> Option<TokenStream> {
 fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, msg, at) = (Casty, &names.msg, names.at);
     let arm = |handler: &Handler| {
+        if handler.is_stub {
+            let Handler { variant, cfgs, flow, .. } = handler;
+            // An editor finds and renames the function of `then` here.
+            let then = flow.iter().filter_map(|flow| flow.then.as_ref());
+            return quote!(#(#cfgs)* #msg::#variant(..) => { #(let _ = #then;)* });
+        }
         let (Handler { variant, cfgs, .. }, reply) =
             (handler, if handler.ends_runs { end_runs(model) } else { call(handler) });
         let (reply_type, retries) = (&handler.reply, handler.retries_on_err);
@@ -111,33 +120,52 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
             quote!(#casty::Replied(&reply).casty_error())
         };
         // A reminder or a post has no caller who would see the error, and a flow must not undo a call that has returned one.
-        let note_err = quote! {{
-            #[allow(unused_imports)]
-            use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _, ErrMasked as _, ErrUnmasked as _, NoError as _};
-            if let ::core::option::Option::Some(error) = #error {
-                #casty::note_err(ctx, #retries, &|| match (&&#casty::ErrText(error)).casty_masked() {
-                    ::core::option::Option::Some(masked) => masked,
-                    ::core::option::Option::None => (&&&#casty::ErrText(error)).casty_text(),
-                });
-            }
-        }};
+        let note_err = (!types::is_primitive(reply_type)).then(|| {
+            quote! {{
+                #[allow(unused_imports)]
+                use #casty::replies::*;
+                if let ::core::option::Option::Some(error) = #error {
+                    #casty::note_err(ctx, #retries, &|| match (&&#casty::ErrText(error)).casty_masked() {
+                        ::core::option::Option::Some(masked) => masked,
+                        ::core::option::Option::None => (&&&#casty::ErrText(error)).casty_text(),
+                    });
+                }
+            }}
+        });
+        let is_result = handler.needs_result.then(|| types::check("check_result", reply_type));
         let answer = match (&handler.deferred, handler.undo_on_err) {
             (Some(Deferred { returned, .. }), _) => quote!(#returned::answer(#reply, port);),
-            (None, Some(at)) => {
-                let (here, access) = (Casty.at(at), handles::access(handler));
-                let actor = place(quote!(Self), at);
-                let begin = quote_spanned!(at=> #here::Undo::<#actor>::begin);
+            (None, Some(_)) if !handler.is_result && !handler.needs_result => {
+                let access = handles::access(handler);
                 quote! {
-                    let undo = #begin(self, ctx, #access);
+                    #[allow(unused_imports)]
+                    use #casty::replies::*;
+                    let undo = #casty::UndoProbe::<Self, #reply_type>::casty_begin(self, ctx, #access);
                     let reply = #reply;
                     #note_err
-                    if ::core::result::Result::is_err(&reply) {
+                    if let (::core::option::Option::Some(undo), true) = (undo, #error.is_some()) {
                         undo.run(self, ctx);
                     }
                     port.reply(reply);
                 }
             }
-            (None, None) if reply_type.to_string() == "()" => quote!(port.reply(#reply);),
+            (None, Some(at)) => {
+                let (here, access) = (Casty.at(at), handles::access(handler));
+                let actor = place(quote!(Self), at);
+                let begin = quote_spanned!(at=> #here::Undo::<#actor>::begin);
+                quote! {
+                    #[allow(unused_imports)]
+                    use #casty::replies::*;
+                    let undo = #begin(self, ctx, #access);
+                    let reply = #reply;
+                    #note_err
+                    if #error.is_some() {
+                        undo.run(self, ctx);
+                    }
+                    port.reply(reply);
+                }
+            }
+            (None, None) if note_err.is_none() => quote!(port.reply(#reply);),
             (None, None) => quote! {
                 let reply = #reply;
                 #note_err
@@ -148,6 +176,7 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
             #(#cfgs)*
             #msg::#variant(msg, port) => {
                 let port = ctx.accept(port);
+                #is_result
                 #answer
             }
         }

@@ -8,8 +8,8 @@ use super::Names;
 use crate::actor::handler::Handler;
 use crate::actor::model::Model;
 use crate::actor::own_message::Field;
-use crate::attr;
 use crate::path::Casty;
+use crate::{attr, types};
 
 /// Returns `struct AccountHandle<T>` and its methods.
 pub(super) fn handle(model: &Model, names: &Names<'_>) -> TokenStream {
@@ -76,6 +76,15 @@ fn method(handler: &Handler, names: &Names<'_>) -> TokenStream {
         let doc = format!(" Calls the handler `{ident}`.");
         quote!(#[doc = #doc])
     });
+    // The type of the request does not show the reply.
+    let reply = match (handler.run(), &handler.deferred) {
+        (Some(flow), _) => {
+            Some(format!(" Replies with the id of a run, which returns `{}`.", types::text(&flow.returns)))
+        }
+        (None, None) => Some(format!(" Replies with `{}`.", types::text(&handler.reply))),
+        (None, Some(_)) => None,
+    };
+    let reply = reply.map(|reply| quote!(#[doc = ""] #[doc = #reply]));
     let (params, msg) = match &handler.own {
         Some(own) => {
             let params = own.fields.iter().map(|Field { ident, ty, .. }| quote!(#ident: #ty));
@@ -90,6 +99,7 @@ fn method(handler: &Handler, names: &Names<'_>) -> TokenStream {
         #(#cfgs)*
         #doc
         #(#attrs)*
+        #reply
         #[inline]
         #vis #signature(&self, #params) -> #casty::Request<'_, #actor, __T, #message> {
             #casty::Request::new(&self.0, #msg)

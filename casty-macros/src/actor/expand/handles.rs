@@ -53,9 +53,13 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
     };
     let replies_later = replies_later.map(|value| quote!(const REPLIES_LATER: bool = #value;));
     let undoes = handler.undo_on_err.map(|_| {
-        quote!(
-            const UNDOES_ON_ERR: bool = true;
-        )
+        quote! {
+            const UNDOES_ON_ERR: bool = {
+                #[allow(unused_imports)]
+                use #casty::NotResult as _;
+                #casty::UndoProbe::<Self, #reply>::UNDOES
+            };
+        }
     });
     let is_only = model.handlers.len() == 1 && !model.is_generic();
     let others = (!is_only).then(|| quote!(msg => ::core::result::Result::Err(msg),));

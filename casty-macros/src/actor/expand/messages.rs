@@ -4,16 +4,19 @@
 //! whose types a module cannot name. So the module has the types of its fields only as associated types of the marker `Fields`. The
 //! traits of the messages are implemented beside the actor, where all types have names.
 
-use proc_macro2::{TokenStream, TokenTree};
+use proc_macro2::TokenStream;
 use quote::{ToTokens, quote, quote_spanned};
 use syn::{Attribute, DeriveInput, parse_quote};
 
-use crate::actor::handler::Handler;
+use crate::actor::getter;
+use crate::actor::handler::{Handler, mentions};
 use crate::actor::model::Model;
 use crate::actor::namespace::{self, Import};
 use crate::actor::own_message::{Field, OwnMessage};
+use crate::editor;
 use crate::message::{self, Parts};
 use crate::path::{self, Casty};
+use crate::types::is_primitive;
 
 /// Returns `mod account_msg { struct Rename { … } }` for the method `rename`, and the traits of the message.
 pub(super) fn messages(model: &Model) -> TokenStream {
@@ -23,7 +26,7 @@ pub(super) fn messages(model: &Model) -> TokenStream {
     }
     // A derive macro that the user has imported has no name inside the module.
     let has_derives = own.iter().any(|(_, own)| !own.derives.is_empty());
-    let imports = has_derives.then(|| {
+    let imports = (has_derives || editor::is_asking()).then(|| {
         quote!(
             #[allow(unused_imports, clippy::wildcard_imports)]
             use super::*;
@@ -44,6 +47,14 @@ pub(super) fn messages(model: &Model) -> TokenStream {
         definitions.push(definition(model, handler, own, &derives, &mut fields));
         impls.push(if cfgs.is_empty() { traits } else { quote!(#(#cfgs)* const _: () = { #traits };) });
         match Import::of(ident) {
+            Import::All | Import::ByName if own.shares_name => {
+                // Values have their own names, so `ask(Status)` works beside a type `Status`.
+                if own.fields.is_empty() && !getter::is_called(model.block.to_token_stream(), ident) {
+                    let vis = namespace::deepen(&own.vis, 2);
+                    let allowed = quote!(#[allow(dead_code, non_upper_case_globals)]);
+                    globs.push(quote!(#(#cfgs)* #allowed #vis const #ident: super::#ident = super::#ident;));
+                }
+            }
             Import::All => {
                 let vis = namespace::deepen(&own.vis, 2);
                 globs.push(quote!(#(#cfgs)* #vis use super::#ident;));
@@ -100,11 +111,15 @@ fn definition(
     derives: &TokenStream,
     types: &mut FieldTypes,
 ) -> TokenStream {
-    let ident = &own.ident;
+    let mut ident = own.ident.clone();
+    if editor::is_asking() {
+        // The definition of the message is its method.
+        ident.set_span(handler.ident.span());
+    }
     let vis = namespace::deepen(&own.vis, 1);
     let (docs, wanted) = (docs(model, handler, own), &own.derives);
     let fields = own.fields.iter().map(|Field { ident, ty, self_describing }| {
-        let ty = types.name(ty, &handler.cfgs);
+        let ty = if is_shown(model, ty) { ty.clone() } else { types.name(ty, &handler.cfgs) };
         let with = (self_describing.is_some() && !derives.is_empty()).then(path::self_describing);
         quote!(#with #vis #ident: #ty)
     });
@@ -120,6 +135,14 @@ fn definition(
         #(#wanted)*
         #vis #keyword #ident #body
     }
+}
+
+/// Returns whether a field has its type as it is written, so that an editor shows it. Some names have another meaning inside the module.
+fn is_shown(model: &Model, ty: &TokenStream) -> bool {
+    let mut messages = model.handlers.iter().filter_map(|handler| handler.own.as_ref());
+    editor::is_asking()
+        && !["self", "super", "Fields"].iter().any(|name| mentions(ty, name))
+        && !messages.any(|own| mentions(ty, &own.ident.to_string()))
 }
 
 /// Returns the documentation of the struct. A derive macro may publish it, as `JsonSchema` does. Such a macro sees the documentation of the
@@ -164,18 +187,4 @@ impl FieldTypes {
         self.0.push((ty.clone(), cfgs.to_vec()));
         quote!(<Fields as #casty::FieldType<#at>>::Type)
     }
-}
-
-/// Returns whether the type consists of primitive types only, which have the same name everywhere.
-fn is_primitive(ty: &TokenStream) -> bool {
-    const NAMES: &[&str] = &[
-        "bool", "char", "f32", "f64", "i128", "i16", "i32", "i64", "i8", "isize", "u128", "u16", "u32", "u64", "u8",
-        "usize",
-    ];
-    ty.clone().into_iter().all(|token| match token {
-        TokenTree::Ident(ident) => NAMES.iter().any(|name| ident == name),
-        TokenTree::Group(group) => is_primitive(&group.stream()),
-        TokenTree::Punct(punct) => punct.as_char() == ',',
-        TokenTree::Literal(_) => false,
-    })
 }

@@ -12,12 +12,29 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::{Generics, Ident, Type};
 
+use super::block::MARKERS;
 use super::model::Model;
+use crate::attr::SELF_DESCRIBING;
+use crate::{fallback, recover};
 
 /// Returns the user's block and all generated code.
 pub(crate) fn actor(model: &Model) -> TokenStream {
-    let names = Names::of(model);
     let block = &model.block;
+    // The compiler may skip the rest of a block after a syntax error, so each such item gets its own block.
+    let broken = model.broken.iter().map(|item| {
+        let item = recover::without_attributes(item.clone(), &[MARKERS, &[SELF_DESCRIBING]].concat());
+        let mut block = block.clone();
+        block.items = vec![syn::ImplItem::Verbatim(item)];
+        block
+    });
+    let guard = (!model.broken.is_empty()).then(fallback::unparsed);
+    let generated = generated(model);
+    quote!(#block #(#broken)* #guard #generated)
+}
+
+/// Returns all generated code.
+pub(super) fn generated(model: &Model) -> TokenStream {
+    let names = Names::of(model);
     let parts = [
         messages::messages(model),
         mailbox::mailbox(model, &names),
@@ -26,10 +43,7 @@ pub(crate) fn actor(model: &Model) -> TokenStream {
         handles::handles(model, &names),
         registered::registered(model, &names),
     ];
-    quote! {
-        #block
-        #(#parts)*
-    }
+    quote!(#(#parts)*)
 }
 
 /// The names that several parts of the generated code use.
@@ -56,12 +70,13 @@ impl<'a> Names<'a> {
         let mut handle_generics = generics.clone();
         handle_generics.params.push(syn::parse_quote!(__T));
         let actor = &*model.block.self_ty;
+        let at = Span::call_site().located_at(model.ident.span());
         Self {
             sendable: assume_send(generics.clone(), actor),
             actor,
-            at: Span::call_site().located_at(model.ident.span()),
-            msg: format_ident!("{}Msg", model.ident),
-            handle: format_ident!("{}Handle", model.ident),
+            at,
+            msg: format_ident!("{}Msg", model.ident, span = at),
+            handle: format_ident!("{}Handle", model.ident, span = at),
             generics,
             handle_generics,
         }

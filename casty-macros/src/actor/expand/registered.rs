@@ -7,6 +7,7 @@ use super::Names;
 use crate::actor::handler::Handler;
 use crate::actor::model::Model;
 use crate::path::Casty;
+use crate::types;
 
 /// Returns the code that lets other nodes reach the actor. A local actor gets none. A generic actor is local, because the macro
 /// cannot know for which types other nodes use it.
@@ -14,10 +15,8 @@ pub(super) fn registered(model: &Model, names: &Names<'_>) -> TokenStream {
     if model.is_local() {
         return TokenStream::new();
     }
-    let registered = implementation(model, names);
     let (entry, made_of) = (entry(model, names), impl_made_of(model, names));
     quote! {
-        #registered
         #entry
         #made_of
     }
@@ -49,17 +48,20 @@ fn args(types: &[TokenStream]) -> TokenStream {
     }
 }
 
-/// Returns `impl Registered`. The requirements of the messages and replies are bounds of the `impl`. If a bound does not hold,
-/// the compiler reports it once, at the type of the message or reply, and assumes inside the `impl` that it holds.
+/// Returns `impl Registered`. It has no bounds, and compiles for any message and reply. Only the checks report one that cannot be
+/// sent, at its type.
 fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, actor, msg) = (Casty, names.actor, &names.msg);
-    let messages: Vec<_> = model.handlers.iter().map(|handler| &handler.message).collect();
-    let bounds = model.handlers.iter().flat_map(|Handler { message, reply, .. }| {
-        [casty.bound(message, "WireMessage"), casty.bound(reply, "WireReply")]
+    let handlers = || model.handlers.iter().filter(|handler| !handler.is_stub);
+    let probes: Vec<_> =
+        handlers().map(|Handler { message, .. }| quote!(#casty::WireProbe::<Self, #message>)).collect();
+    let checks = handlers().map(|Handler { message, reply, is_result, .. }| {
+        let message = types::check("check_message", message);
+        let reply = types::check_reply(reply, *is_result);
+        quote!(#message #reply)
     });
-    let encode = model.handlers.iter().map(|Handler { variant, message, .. }| {
-        quote!(#msg::#variant(msg, port) => #casty::encode_message::<Self, #message>(msg, port),)
-    });
+    let variants = handlers().map(|handler| &handler.variant);
+    let stubs = (probes.len() < model.handlers.len()).then(|| quote!(_ => loop {},));
     let encode_signature = quote_spanned! {names.at=>
         fn encode(msg: Self::Msg) -> ::core::result::Result<#casty::Outbound, #casty::EncodeError>
     };
@@ -72,22 +74,23 @@ fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
     };
     quote! {
         #[automatically_derived]
-        impl #casty::Registered for #actor
-        where
-            #(#bounds,)*
-        {
-            const MESSAGES: &'static [#casty::MessageOf] = &[#(#casty::message_of::<Self, #messages>(),)*];
+        impl #casty::Registered for #actor {
+            const MESSAGES: &'static [#casty::MessageOf] = {
+                #(#checks)*
+                &[#(#probes::MESSAGE,)*]
+            };
 
             #encode_signature {
                 match msg {
-                    #(#encode)*
+                    #(#msg::#variants(msg, port) => #probes::casty_encode(msg, port),)*
+                    #stubs
                 }
             }
 
             #[allow(unused_variables)]
             #decode_signature {
-                #(if tag == <#messages as #casty::WireMessage>::TAG {
-                    return #casty::decode_message::<Self, #messages>(bytes, origin);
+                #(if tag == #probes::TAG {
+                    return #probes::casty_decode(bytes, origin);
                 })*
                 ::core::result::Result::Err(#casty::DecodeError::UnknownTag {
                     actor: <Self as #casty::Actor>::NAME,
@@ -97,8 +100,8 @@ fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
 
             #[allow(unused_variables)]
             fn __show_message(tag: u32, bytes: &[u8], show: &mut impl #casty::ShowFields) -> bool {
-                #(if tag == <#messages as #casty::WireMessage>::TAG {
-                    return <#messages as #casty::WireMessage>::__show(bytes, show);
+                #(if tag == #probes::TAG {
+                    return #probes::casty_show(bytes, show);
                 })*
                 false
             }
@@ -115,12 +118,15 @@ fn entry(model: &Model, names: &Names<'_>) -> TokenStream {
         }
         None => quote!(::core::option::Option::None),
     };
+    let registered = implementation(model, names);
     // The macro of `inventory` uses `cfg` values that the user's compiler may not know.
     quote! {
         #[allow(unexpected_cfgs)]
         const _: () = {
             #[allow(unused_imports)]
-            use #casty::{NotAnEntity as _, NotSpawned as _};
+            use #casty::{NotAnEntity as _, NotSpawned as _, NotWire as _};
+
+            #registered
 
             #casty::inventory::submit! {
                 #casty::Registration {

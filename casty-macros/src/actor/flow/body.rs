@@ -341,7 +341,7 @@ fn has_attribute(expr: &Expr) -> bool {
     matches!(expr.to_token_stream().into_iter().next(), Some(TokenTree::Punct(first)) if first.as_char() == '#')
 }
 
-fn has_await(tokens: TokenStream) -> bool {
+pub(super) fn has_await(tokens: TokenStream) -> bool {
     tokens.into_iter().any(|token| match token {
         TokenTree::Ident(ident) => ident == "await",
         TokenTree::Group(group) => has_await(group.stream()),

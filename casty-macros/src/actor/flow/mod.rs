@@ -4,6 +4,7 @@ mod body;
 mod captures;
 mod rules;
 mod types;
+mod unfinished;
 
 use proc_macro2::{Span, TokenStream};
 use quote::ToTokens;
@@ -12,8 +13,10 @@ use syn::{FnArg, Ident, ImplItemFn, Pat, ReturnType, Type, parse_quote};
 pub(crate) use self::body::Steps;
 pub(crate) use self::rules::{AT_ONCE_MAX, Rules};
 pub(crate) use self::types::take_input;
+use super::block::with_body;
 use super::handler::Arg;
 use super::model::last_ident;
+use crate::editor;
 use crate::errors::Errors;
 use crate::path::Casty;
 
@@ -66,11 +69,24 @@ impl Flow {
             ReturnType::Default => (method.sig.ident.span(), quote::quote!(())),
         };
         let form = if rules.is_some() { Form::Run } else { Form::Released };
-        let checked = check_signature(method, form, then.is_some()).and_then(|flow| body::rewrite(method, &flow, form));
+        let written = method.block.clone();
+        let checked = check_signature(method, form, then.is_some()).and_then(|flow| {
+            let Some(parsed) = with_body(method) else {
+                unfinished::rewrite(method);
+                return Ok(Steps::default());
+            };
+            *method = parsed;
+            body::rewrite(method, &flow, form)
+        });
         let steps = errors.take(checked).unwrap_or_else(|| {
             disarm(method, form);
             Steps::default()
         });
+        if editor::is_asking() {
+            // The editor needs the body whatever its mistakes are, and in one form, because it compares two expansions to complete a name.
+            method.block = written;
+            unfinished::rewrite(method);
+        }
         Self { then, steps, output, returns, rules }
     }
 }

@@ -2,7 +2,7 @@
 
 use proc_macro2::Span;
 use quote::{format_ident, quote};
-use syn::{FnArg, Ident, ImplItemFn, parse_quote};
+use syn::{Expr, FnArg, Ident, ImplItemFn, Stmt, parse_quote};
 
 use crate::path::Casty;
 
@@ -31,12 +31,14 @@ pub(crate) fn take_input(method: &mut ImplItemFn, typed: &[usize]) {
         let _ = #input;
         ::core::future::pending().await
     };
-    method.block = parse_quote!({
+    // The body may have a syntax error, so this stays tokens.
+    let statements = quote! {
         #(let #slots = #casty::Slot::NEW;)*
         match #input {
             #casty::FlowInput::Run((#(#patterns,)*)) => #body
             #[allow(clippy::needless_borrow)]
             #casty::FlowInput::Describe(#input) => { #describe }
         }
-    });
+    };
+    method.block.stmts = vec![Stmt::Expr(Expr::Verbatim(statements), None)];
 }

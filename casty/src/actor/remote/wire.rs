@@ -14,17 +14,14 @@ use crate::actor::{Actor, ActorRef, ActorTarget, Recipient, Target, WireMessage}
 use crate::codec::sandbox::{self, Purpose};
 
 /// An actor whose references can be put into messages. `#[actor]` implements it.
-///
-/// Each such actor also implements [`Registered`](crate::actor::Registered), which has bounds on the messages. This trait
-/// has none, so an actor's messages can contain references to the actor itself, and two actors can refer to each other.
 #[diagnostic::on_unimplemented(
     message = "a reference to `{Self}` cannot be sent to another node: the actor is not registered",
     label = "not registered",
     note = "generic actors, and those with `#[actor(local)]`, work on their own node only"
 )]
 pub trait Addressed: Actor {
-    /// Exports actors of this type, and creates references to them from addresses. It is `None` if one of the messages
-    /// cannot be sent to another node, but then the program does not compile.
+    /// Exports actors of this type, and creates references to them from addresses. It is `None` only in a program that does not
+    /// compile.
     const REMOTE: Option<&'static dyn RemoteType>;
 }
 

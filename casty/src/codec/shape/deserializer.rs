@@ -33,12 +33,27 @@ impl<'t> RecordingDeserializer<'t> {
 
     /// Deserializes a struct.
     fn structure<'de, V: Visitor<'de>>(self, name: &'static str, parts: Parts, visitor: V) -> Result<V::Value, Error> {
-        let (tracer, key) = (self.tracer, type_name::<V>());
+        let tracer = self.tracer;
+        let key = if matches!(parts, Parts::Unit) { type_name::<V>() } else { key_of(type_name::<V>()) };
         tracer.begin_struct(self.slot, key, name)?;
         let value = read(tracer, (key, 0), parts, visitor);
         tracer.leave();
         value
     }
+}
+
+/// Returns the key of a struct or an enum, from the name of its visitor.
+///
+/// Messages with fields have their module as their key. In the releases, their visitors have one name in each module, so a summary takes
+/// them for one type. Stored fingerprints depend on that.
+fn key_of(visitor: &'static str) -> Key {
+    let of_type = || visitor.split_once("::_::__Copy>::deserialize::__Visitor")?.0.split_once("::_::_::<impl ");
+    let of_method = || {
+        // The message is `module::__account_msg_1f::Rename`.
+        let (message, _) = visitor.strip_prefix("casty::actor::generated::arguments::Struct<")?.split_once(", (")?;
+        message.rsplit_once("::")?.0.rsplit_once("::")
+    };
+    of_type().or_else(of_method).map_or(visitor, |(module, _)| module)
 }
 
 /// Deserializes the parts of a struct or a variant.
@@ -183,7 +198,7 @@ impl<'de> Deserializer<'de> for RecordingDeserializer<'_> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        let key = type_name::<V>();
+        let key = key_of(type_name::<V>());
         let variant = self.tracer.begin_enum(self.slot, key, name, variants)?;
         let value = visitor.visit_enum(ChosenVariant { tracer: &mut *self.tracer, key, variant });
         self.tracer.end_enum(key, variant, value.is_ok());

@@ -48,6 +48,9 @@ struct Room {
     guests: u64,
 }
 
+/// `retry_on_err` also works for an alias.
+type Rung = Result<(), String>;
+
 #[actor(name = "firings.Room", messages = "firings")]
 impl Room {
     fn new(_: EntityId) -> Self {
@@ -69,7 +72,7 @@ impl Room {
     }
 
     #[message(retry_on_err)]
-    fn ring(&mut self, set_at: Option<SystemTime>, ctx: &Ctx<Self>) -> Result<(), String> {
+    fn ring(&mut self, set_at: Option<SystemTime>, ctx: &Ctx<Self>) -> Rung {
         ctx.provided::<Arc<Outside>>().unwrap().ids.lock().push(ctx.invocation_id());
         Err(format!("the bell of {set_at:?} is broken"))
     }

@@ -1,5 +1,9 @@
 //! Functions and traits for generated code. They make sure that one mistake in the user's code causes one compiler error.
 
+pub(crate) mod arguments;
+pub(crate) mod checks;
+pub(crate) mod probes;
+
 use std::future::Future;
 
 use serde::de::{DeserializeOwned, Error as _};
@@ -32,11 +36,12 @@ pub trait ReadFuture<A>: Future + Send {}
 #[diagnostic::do_not_recommend]
 impl<A: Sync, F: Future + Send> ReadFuture<A> for F {}
 
-/// A field of a message or of persistent state: any type that serde can serialize and deserialize.
+/// A field of a message or of persistent state, or a part of one.
 #[diagnostic::on_unimplemented(
-    message = "a field of type `{Self}` cannot be sent to another node or stored",
+    message = "`{Self}` cannot be sent to another node or stored",
     label = "this is not `Serialize` and `Deserialize`",
-    note = "put `#[message]` on the definition of `{Self}`, or leave the field out: `#[serde(skip)]` in a message, `#[persistent(…)]` with the other fields in an actor"
+    note = "if `{Self}` is your type, put `#[message]` on its definition; a type of another crate may need the feature `serde` of that crate",
+    note = "a field can be left out: with `#[serde(skip)]` in a message, or with `#[persistent(except(the_field))]` in an actor"
 )]
 pub trait WireField {}
 
@@ -55,8 +60,7 @@ pub trait WireFieldWithMap {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> WireFieldWithMap for T {}
 
-/// Generated code implements this trait for each message, with the bound [`WireField`] for each field. The compiler then
-/// reports a field that does not support serde.
+/// Only the macros of earlier releases implement this trait.
 pub trait Checked {}
 
 /// Replaces the serde code of a message that has a field without serde support. Such a program does not compile.

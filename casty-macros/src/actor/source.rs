@@ -1,0 +1,115 @@
+//! Reads the source file around a macro, for mistakes that its own item does not show. No correct program depends on the result.
+
+use std::path::{Path, PathBuf};
+
+use proc_macro2::{Delimiter, Span, TokenStream, TokenTree};
+
+use crate::editor;
+use crate::recover::{is_group, is_punct, is_word};
+
+/// A source file.
+pub(super) struct File {
+    path: PathBuf,
+    pub(super) text: String,
+}
+
+impl File {
+    /// Reads the file of a span.
+    pub(super) fn of(span: Span) -> Option<Self> {
+        // An editor may have another text than the disk.
+        if !proc_macro::is_available() || editor::is_asking() {
+            return None;
+        }
+        Self::read(span.unwrap().local_file()?)
+    }
+
+    fn read(path: PathBuf) -> Option<Self> {
+        Some(Self { text: std::fs::read_to_string(&path).ok()?, path })
+    }
+
+    /// Reads the file that declares this one as a module, unless several could.
+    pub(super) fn parent(&self) -> Option<Self> {
+        let module = if self.path.ends_with("mod.rs") { self.path.parent()? } else { &self.path };
+        let declaration = format!("mod {};", module.file_stem()?.to_str()?);
+        let folder = module.parent().unwrap_or(Path::new(""));
+        let paths = [folder.join("mod.rs"), folder.with_extension("rs"), folder.join("lib.rs"), folder.join("main.rs")];
+        let mut parents = paths.into_iter().filter_map(Self::read).filter(|file| file.text.contains(&declaration));
+        let first = parents.next();
+        if parents.next().is_some() { None } else { first }
+    }
+
+    /// Returns whether the file is the root of its crate.
+    pub(super) fn is_root(&self) -> bool {
+        self.path.ends_with("src/lib.rs") || self.path.ends_with("src/main.rs")
+    }
+}
+
+/// An item of a module or of an `impl` block. It need not parse.
+pub(super) struct Item(Vec<TokenTree>);
+
+impl Item {
+    /// Returns the items of a file.
+    pub(super) fn all(text: &str) -> Vec<Self> {
+        Self::split(text.parse().unwrap_or_default())
+    }
+
+    fn split(tokens: TokenStream) -> Vec<Self> {
+        let tokens: Vec<_> = tokens.into_iter().collect();
+        let items = tokens.split_inclusive(|token| is_group(token, Delimiter::Brace) || is_punct(token, ';'));
+        items.map(|item| Self(item.to_vec())).collect()
+    }
+
+    /// Returns the items between its braces.
+    pub(super) fn children(&self) -> Vec<Self> {
+        match self.0.last() {
+            Some(TokenTree::Group(body)) => Self::split(body.stream()),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the name that follows a keyword, if the item has that keyword outside of all brackets.
+    pub(super) fn name_after(&self, keyword: &str) -> Option<String> {
+        self.0.windows(2).find(|pair| is_word(&pair[0], keyword)).map(|pair| pair[1].to_string())
+    }
+
+    /// Returns the type of an inherent `impl` block, without its arguments.
+    pub(super) fn implemented(&self) -> Option<String> {
+        let start = self.0.iter().position(|token| is_word(token, "impl"))?;
+        let header = &self.0[start..self.0.len() - 1];
+        let block: syn::ItemImpl = syn::parse2(quote::quote!(#(#header)* {})).ok()?;
+        let syn::Type::Path(ty) = &*block.self_ty else { return None };
+        let names: Vec<_> = ty.path.segments.iter().map(|segment| segment.ident.to_string()).collect();
+        block.trait_.is_none().then(|| names.join("::"))
+    }
+
+    /// Returns whether it defines a type of this name.
+    pub(super) fn defines(&self, name: &str) -> bool {
+        ["struct", "enum", "type", "union"].iter().any(|keyword| self.name_after(keyword).as_deref() == Some(name))
+    }
+
+    /// Returns whether it calls a macro, which may define anything.
+    pub(super) fn is_macro(&self) -> bool {
+        self.0.windows(2).any(|pair| matches!(pair[0], TokenTree::Ident(_)) && is_punct(&pair[1], '!'))
+    }
+
+    /// Returns whether it has an attribute whose path ends with this name.
+    pub(super) fn has_attribute(&self, name: &str) -> bool {
+        self.0.windows(2).any(|pair| match pair {
+            [pound, TokenTree::Group(attr)] if is_punct(pound, '#') => {
+                attr.stream().into_iter().any(|it| is_word(&it, name))
+            }
+            _ => false,
+        })
+    }
+
+    /// Returns its tokens from a keyword on.
+    pub(super) fn tokens_from(&self, keyword: &str) -> TokenStream {
+        self.0.iter().skip_while(|token| !is_word(token, keyword)).cloned().collect()
+    }
+}
+
+/// Returns the text of the tokens from a keyword on, without spaces, which depend on where the tokens come from.
+pub(super) fn text_from(tokens: TokenStream, keyword: &str) -> String {
+    let tokens: TokenStream = tokens.into_iter().skip_while(|token| !is_word(token, keyword)).collect();
+    tokens.to_string().split_whitespace().collect()
+}

@@ -1,0 +1,21 @@
+use casty::prelude::*;
+
+struct Account(u64);
+
+#[actor]
+impl Account {
+    #[message]
+    fn close(&mut self, _why: Option<&str>) {}
+
+    #[message]
+    fn balance(&self) -> u64 {
+        self.0
+    }
+}
+
+async fn call(account: ActorRef<Account>) {
+    let _ = account.balance().await;
+    let _ = account.close(Some("moved")).await;
+}
+
+fn main() {}
