@@ -160,7 +160,11 @@ impl Inspector {
 
 #[cfg(feature = "export")]
 mod transfer {
-    use super::{Found, Inspector, ScanError, Wanted};
+    use std::collections::BTreeMap;
+
+    use futures_util::future::join_all;
+
+    use super::{Committed, Found, Inspector, ScanError, Wanted};
     use crate::actor::AskFailure;
     use crate::base::{Direction, EntityId, Span};
     use crate::codec::{decode, encode};
@@ -168,6 +172,42 @@ mod transfer {
     use crate::ledger::{Amended, PUT, Put, Stamp};
 
     impl Inspector {
+        /// Reads small states with one scan for each group, and returns them by the positions of their ids. The entities that the result
+        /// lacks have to be [read alone](Self::committed).
+        pub(crate) async fn small_states(
+            &self,
+            ids: &[&EntityId],
+        ) -> Vec<(usize, Result<Option<Committed>, ScanError>)> {
+            if self.declaration.store.is_some() {
+                return Vec::new();
+            }
+            let mut groups = BTreeMap::<_, Vec<_>>::new();
+            for (position, id) in ids.iter().enumerate() {
+                let path = self.scanner.path(id);
+                groups.entry(path.group()).or_default().push((path.home.bucket, position));
+            }
+            let scans = groups.values().map(|members| {
+                // If the group has split, the answer covers the buckets from that of this entity on.
+                let (_, lowest) = members.iter().copied().min().unwrap_or_default();
+                let wanted = members.iter().map(|(_, position)| ids[*position].clone()).collect();
+                self.scanner.ask_from(ids[lowest], Wanted::States(wanted))
+            });
+            let answers = join_all(scans.collect::<Vec<_>>()).await;
+            let mut all = Vec::new();
+            for ((group, members), (found, end)) in groups.into_iter().zip(answers) {
+                let Found::States(states) = found else {
+                    all.push((members[0].1, Err(self.scanner.error(group, found))));
+                    continue;
+                };
+                for ((bucket, position), state) in members.into_iter().zip(states) {
+                    if bucket < end {
+                        all.push((position, Ok(state)));
+                    }
+                }
+            }
+            all
+        }
+
         /// Returns the first entries in a span of an entity's map.
         pub(crate) async fn entries(
             &self,

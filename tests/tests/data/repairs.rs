@@ -89,6 +89,28 @@ fn entry(id: &str, key: u64, cents: i64) -> String {
 const ANN: &str = "{\"type\":\"ledger\",\"id\":\"ann\",\"version\":1,\"fields\":{\"owner\":\"Ann\",\"bookings\":2},\"maps\":{\"lines\":{}}}\n";
 
 #[tokio::test]
+async fn many_entities_of_several_groups_are_compared_with_their_own_states() {
+    let cluster = TestCluster::start().configure(|config| config.groups(5)).await;
+    cluster.entities::<Ledger>("ledger").await;
+    let lines = JsonLines::of::<Ledger>("ledger");
+    // Large states and those with entries are read alone.
+    let entity = |number: usize| {
+        let id = number.to_string();
+        let owner = id.repeat(if number % 200 == 150 { 10_000 } else { 1 });
+        let entries = if number.is_multiple_of(7) { entry(&id, 0, 1) } else { String::new() };
+        ANN.replace("ann", &id).replace("Ann", &owner) + &entries
+    };
+    let even: String = (0..600).step_by(2).map(entity).collect();
+    assert_eq!(import(&cluster, &lines, &even).await.error, None);
+
+    let all: String = (0..600).map(entity).collect();
+    let refused = import(&cluster, &lines, &[&*all, &entry("nobody", 0, 1), &entry("none", 0, 1)].concat()).await;
+    assert_eq!(refused.error.unwrap().line, all.lines().count() as u64 + 1);
+    let new: Vec<_> = check(&cluster, &lines, &all, 1).await.diffs.into_iter().map(|diff| diff.id).collect();
+    assert_eq!(new, (1..600).step_by(2).map(|number| number.to_string()).collect::<Vec<_>>());
+}
+
+#[tokio::test]
 async fn after_restore_sees_the_imported_entries() {
     let cluster = TestCluster::start().await;
     let ann = cluster.entities::<Ledger>("ledger").await.entity("ann");

@@ -8,12 +8,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{Row, RowName, SharedState, rows_prefix};
 use crate::base::BoxError;
-use crate::base::{Direction, RangeScan, Span};
+use crate::base::{Direction, EntityId, RangeScan, Span};
 use crate::ledger::{RunKey, Space, StoredReminder, map_name, unpack};
 use crate::state::{Changes, SHOWN_ENTRIES, StoredEntries, maps_in};
 
 /// The most bytes of state and events that are read for an operator.
 const LOOK_BYTES_MAX: usize = 12 << 20;
+
+/// A larger state is not read together with others.
+const SMALL_STATE_BYTES: u64 = 16 << 10;
+
+/// How many states are read together.
+pub(crate) const STATES_AT_ONCE: usize = 256;
 
 /// How many rows of a map are read at a time. A queue may begin with many removed ones.
 const LOOK_PAGE_ROWS: usize = 256;
@@ -108,6 +114,21 @@ impl SharedState {
             }
         }
         Ok(ends)
+    }
+
+    /// Returns the states of entities, up to the first one that is large or unreadable. This may read a disk.
+    pub(crate) fn small_states(&self, entity_type: u32, ids: &[EntityId]) -> Vec<Option<Committed>> {
+        let mut states = Vec::new();
+        for id in ids.iter().take(STATES_AT_ONCE) {
+            // The caller asks for each further entity alone. It then gets the error, and reads a slow disk in parallel.
+            let Ok(row) = self.row(entity_type, id.as_str()) else { break };
+            let state = row.and_then(Committed::of);
+            if state.as_ref().is_some_and(|state| state.bytes > SMALL_STATE_BYTES) || self.reads_slowly() {
+                break;
+            }
+            states.push(state);
+        }
+        states
     }
 
     /// Returns the rows of an entity, if it has state. This may read a disk.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -15,19 +16,20 @@ use tokio::time::{Instant, sleep};
 
 use super::plan::{PANICKED, Plan, Planned};
 use super::resolve::{Found, Resolved, Setting};
-use super::sources::{READ_AHEAD_MAX, Reader};
+use super::sources::{READ_AHEAD_MAX, Reader, Stored};
 use super::tally::Compared;
 use super::undo::{UndoPoint, only_adding};
 use super::{ImportError, ImportReport, ImportedEntity, JsonLines};
 use crate::actor::{AskError, AskFailure, Env};
-use crate::base::{EntityId, ThreadRng, label, line};
+use crate::base::{EntityId, Level, ThreadRng, label, line};
 use crate::codec::{stack, tag};
-use crate::entity::{EntityTypes, Inspector};
+use crate::entity::table::STATES_AT_ONCE;
+use crate::entity::{EntityTypes, Inspector, ScanError};
 use crate::ledger::{Amended, Put};
 use crate::node::services::monitor::MonitorError;
 use crate::node::services::monitor::entities::unread;
 use crate::node::services::repairs::Repairs;
-use crate::state::{Restoring, split_name};
+use crate::state::{Restoring, maps_in, split_name};
 
 /// The most values that the diffs of one call list together.
 const DIFF_VALUES_MAX: usize = 10_000;
@@ -37,6 +39,9 @@ const AMENDMENTS_MAX: usize = 100;
 
 /// The most entities that an import writes at a time.
 const IMPORTED_AT_ONCE_MAX: usize = 256;
+
+/// An entity with a longer id is read alone, so that a scan stays small.
+const SHORT_ID_BYTES: usize = 1_024;
 
 /// The most bytes of new values that wait for the check of the other lines. A short line can change a large field.
 const CHECKED_BYTES_MAX: usize = 64 << 20;
@@ -90,6 +95,60 @@ impl Import {
         Setting { level: self.level, map_bytes_max, lists: self.mode == Mode::DryRun }
     }
 
+    /// Reads some entities, and compares them with their lines. The results have their order.
+    async fn resolve_all(
+        &self,
+        entities: &[Arc<Planned>],
+    ) -> BoxStream<'_, (Arc<Planned>, Result<Resolved, ImportError>)> {
+        let small = self.resolve_small(entities).await;
+        let mut all = Vec::new();
+        for (planned, resolved) in entities.iter().cloned().zip(small) {
+            all.push(match resolved {
+                Some(resolved) => std::future::ready((planned, resolved)).boxed(),
+                None => async move { (planned.clone(), self.resolve(&planned).await) }.boxed(),
+            });
+        }
+        stream::iter(all).buffered(READ_AHEAD_MAX).boxed()
+    }
+
+    /// Reads the small ones among some entities, and compares them with their lines. A request and a change of the thread for each would
+    /// take most of an import's time. The other entities have no result.
+    async fn resolve_small(&self, entities: &[Arc<Planned>]) -> Vec<Option<Result<Resolved, ImportError>>> {
+        let mut results: Vec<_> = entities.iter().map(|_| None).collect();
+        if self.level < Level::STATE_SCANS || entities.len() == 1 {
+            return results;
+        }
+        let mut comparisons = Vec::new();
+        for (entity_type, inspector) in self.inspectors.iter().filter(|(_, it)| !it.declaration.single) {
+            let fits = |it: &Planned| it.entity_type == *entity_type && it.id.as_str().len() <= SHORT_ID_BYTES;
+            let positions: Vec<_> = (0..entities.len()).filter(|position| fits(&entities[*position])).collect();
+            let ids: Vec<_> = positions.iter().map(|position| &entities[*position].id).collect();
+            for (number, committed) in inspector.small_states(&ids).await {
+                let position = positions[number];
+                let planned = &entities[position];
+                // Stored entries take further requests, which should run in parallel.
+                if let Ok(Some(committed)) = &committed
+                    && needs_maps(planned)
+                    && committed.state.as_ref().is_some_and(|(state, _)| !maps_in(state).is_empty())
+                {
+                    continue;
+                }
+                let stored = |committed| Reader::new(inspector.clone()).with_fields(planned.id.clone(), committed);
+                match self.comparison(planned, committed.map(|committed| committed.map(stored))) {
+                    Ok(compare) => comparisons.push((position, compare)),
+                    Err(error) => results[position] = Some(Err(error)),
+                }
+            }
+        }
+        let compare_all = move || comparisons.into_iter().map(|(position, compare)| (position, compare())).collect();
+        // After a panic, each entity is compared alone, so that the error has the right line.
+        let compared: Vec<_> = run_blocking(&self.env, compare_all).await.unwrap_or_default();
+        for (position, resolved) in compared {
+            results[position] = Some(resolved);
+        }
+        results
+    }
+
     /// Reads an entity, and compares it with its lines.
     async fn resolve(&self, planned: &Arc<Planned>) -> Result<Resolved, ImportError> {
         let lines = &self.types[planned.entity_type];
@@ -100,8 +159,20 @@ impl Import {
         }
         let reader = Reader::new(inspector.clone());
         let id = planned.id.clone();
-        let has_maps = planned.reads_entries() || ThreadRng::is_seeded();
-        let stored = if has_maps { reader.read(id).await } else { reader.read_fields(id).await };
+        let stored = if needs_maps(planned) { reader.read(id).await } else { reader.read_fields(id).await };
+        let compare = self.comparison(planned, stored)?;
+        let _turn = self.comparing.acquire().await;
+        run_blocking(&self.env, compare).await.unwrap_or_else(|| Err(wrong(PANICKED)))
+    }
+
+    /// Returns the work that compares an entity with its lines. That work may block.
+    fn comparison(
+        &self,
+        planned: &Arc<Planned>,
+        stored: Result<Option<Stored>, ScanError>,
+    ) -> Result<impl FnOnce() -> Result<Resolved, ImportError> + Send + use<>, ImportError> {
+        let lines = &self.types[planned.entity_type];
+        let wrong = |cause: &str| ImportError::wrong(planned.line, cause);
         let stored = stored.map_err(|error| ImportError {
             line: planned.line,
             cause: unread(error).to_string(),
@@ -119,11 +190,12 @@ impl Import {
             }));
         }
         let setting = self.setting(lines);
-        let state = stored.as_ref().and_then(|stored| stored.readable(lines, &self.entity_types).ok());
+        let entity_types = self.entity_types.clone();
         let types = self.types.clone();
         let own = planned.clone();
         let is_newer = stored.as_ref().is_some_and(|stored| stored.is_newer(lines));
-        let resolve = move || {
+        Ok(move || {
+            let state = stored.as_ref().and_then(|stored| stored.readable(&types[own.entity_type], &entity_types).ok());
             let _maps = stored.as_ref().map(|stored| Restoring::with(stored.entries.clone()));
             let found = match (&stored, &state) {
                 (Some(stored), Some(state)) => Found::State(state, stored.records),
@@ -131,9 +203,7 @@ impl Import {
                 (None, _) => Found::Missing,
             };
             own.resolve(&types[own.entity_type], &found, setting).map(|resolved| Resolved { is_newer, ..resolved })
-        };
-        let _turn = self.comparing.acquire().await;
-        run_blocking(&self.env, resolve).await.unwrap_or_else(|| Err(wrong(PANICKED)))
+        })
     }
 
     async fn compare_and_write(&self, planned: Arc<Planned>) -> (Option<ImportedEntity>, Option<Stop>) {
@@ -248,6 +318,11 @@ impl Import {
     }
 }
 
+/// Returns whether the stored entries are read before the comparison. In a simulation, the comparison cannot wait for them.
+fn needs_maps(planned: &Planned) -> bool {
+    planned.reads_entries() || ThreadRng::is_seeded()
+}
+
 async fn put(inspector: &Inspector, id: &EntityId, put: &Put) -> Result<Amended, AskFailure> {
     repeat(|| inspector.put(id, put).boxed()).await
 }
@@ -322,28 +397,24 @@ impl Repairs {
             comparing_again: Semaphore::new(COMPARED_AGAIN_AT_ONCE),
             fingerprinting: Semaphore::new(READ_AHEAD_MAX),
         };
-        let resolving = entities.into_iter().map(Arc::new).map(|planned| {
-            async move {
-                let resolved = import.resolve(&planned).await;
-                (planned, resolved)
-            }
-            .boxed()
-        });
-        let mut resolving = stream::iter(resolving.collect::<Vec<_>>()).buffered(READ_AHEAD_MAX);
+        let entities: Vec<_> = entities.into_iter().map(Arc::new).collect();
         let mut writes = Vec::new();
         let mut waiting_bytes = 0;
         let mut room = DIFF_VALUES_MAX;
-        while let Some((planned, resolved)) = resolving.next().await {
-            match resolved {
-                Ok(resolved) if mode == Mode::DryRun => import.report(&planned, resolved, &mut room, &mut report),
-                Ok(resolved) if waiting_bytes + resolved.bytes() <= CHECKED_BYTES_MAX => {
-                    waiting_bytes += resolved.bytes();
-                    writes.push(import.write(planned, resolved).boxed());
-                }
-                Ok(_) => writes.push(import.compare_and_write(planned).boxed()),
-                Err(error) => {
-                    report.fail(error);
-                    return Ok(report);
+        for some in entities.chunks(STATES_AT_ONCE) {
+            let mut resolving = import.resolve_all(some).await;
+            while let Some((planned, resolved)) = resolving.next().await {
+                match resolved {
+                    Ok(resolved) if mode == Mode::DryRun => import.report(&planned, resolved, &mut room, &mut report),
+                    Ok(resolved) if waiting_bytes + resolved.bytes() <= CHECKED_BYTES_MAX => {
+                        waiting_bytes += resolved.bytes();
+                        writes.push(import.write(planned, resolved).boxed());
+                    }
+                    Ok(_) => writes.push(import.compare_and_write(planned).boxed()),
+                    Err(error) => {
+                        report.fail(error);
+                        return Ok(report);
+                    }
                 }
             }
         }
