@@ -30,6 +30,7 @@ x-settings: &settings
   CASTY_EXPECTED_SIZE: "3"
   CASTY_JOIN_ONLY: ${SHOP_JOIN_ONLY:-false}
   CASTY_DATA_DIR: /var/lib/shop
+  CASTY_MEMORY_BUDGET: 128MiB
   CASTY_SECRET_FILE: /run/secrets/secret
   # The nodes share this volume. It outlives the machine only if you put it on other storage.
   CASTY_ARCHIVE: /mnt/archive/shop

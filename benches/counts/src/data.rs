@@ -1,11 +1,7 @@
-//! Entities with a map and with an index, and the memory of a node with a large map on its disk.
-
-use std::{env, fs, process};
+//! Entities with a map and with an index.
 
 use casty::data::Map;
 use casty::prelude::*;
-
-use crate::growth::resident_bytes;
 
 /// The size of an entry.
 const LINE_BYTES: usize = 100;
@@ -89,25 +85,4 @@ pub async fn look_up(orders: &Entities<Order>, customer: usize) -> Result<u64, B
         FOUND => Ok(0),
         found => Err(format!("a look-up has found {found} orders").into()),
     }
-}
-
-/// Writes 5 GB into the maps of one node with a disk, and prints its memory after each GB.
-#[tokio::main]
-pub async fn on_disk() -> Result<(), BoxError> {
-    const ENTITIES: usize = 50;
-    let folder = env::temp_dir().join(format!("casty-counts-{}", process::id()));
-    let config = NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).node_id("node-1").data_dir(&folder);
-    let node = Node::start(config.ask_timeout(std::time::Duration::from_secs(60))).await?;
-    let histories = node.entities::<History>("history").start().await?;
-    println!("| Entries (GB) | Most memory (MB) |\n| ---: | ---: |\n| 0 | {:.0} |", resident_bytes()? / 1e6);
-    for gigabytes in 1..=5 {
-        let mut most = 0.0_f64;
-        for write in 0..1_000 {
-            histories.entity((write % ENTITIES).to_string()).prepare(1_000, 1_000, 0).await?;
-            most = most.max(resident_bytes()?);
-        }
-        println!("| {gigabytes} | {:.0} |", most / 1e6);
-    }
-    node.shutdown().await;
-    Ok(fs::remove_dir_all(folder)?)
 }

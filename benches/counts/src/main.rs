@@ -4,7 +4,9 @@
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
 //! - `cargo run --release -- data` prints the counts of maps and indexes in the same way. They take longer.
-//! - `cargo run --release -- disk` writes 5 GB into maps, and prints the memory of the node.
+//! - `cargo run --release -- disk [GROUPS]` writes 5 GB into maps, and prints the memory of the node.
+//! - `cargo run --release -- appends` prints the times of appends to maps on disks.
+//! - `cargo run --release -- import` prints the processor time of an import.
 //! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
 //! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
 //! - `cargo run --release -- archive` prints how long points stop writes, and restores a million entities.
@@ -19,16 +21,19 @@ mod counts;
 mod data;
 mod flows;
 mod growth;
+mod import;
 mod load;
 mod mirror;
 mod probe;
 mod reminders;
+mod store;
 
 use std::env;
 
 use casty::prelude::BoxError;
 
-const USAGE: &str = "give no argument for the counts, `archive`, `data`, `disk`, `flows`, `growth`, `listing`, `mirror`, \
+const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `data`, `disk [GROUPS]`, `import`, \
+    `flows`, `growth`, `listing`, `mirror`, \
     `mirror-copy DATABASE`, `mirror-lag DATABASE` or `reminders`";
 
 fn main() -> Result<(), BoxError> {
@@ -37,7 +42,10 @@ fn main() -> Result<(), BoxError> {
         [] => counts::check(false),
         ["archive"] => archive::report(),
         ["data"] => counts::check(true),
-        ["disk"] => data::on_disk(),
+        ["disk"] => store::memory(1),
+        ["disk", groups] => store::memory(groups.parse()?),
+        ["appends"] => store::appends(),
+        ["import"] => import::report(),
         ["flows"] => flows::sleepers(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),

@@ -157,8 +157,7 @@ pub fn copies(settings: &str) -> Result<(), BoxError> {
 }
 
 async fn fill(entities: usize) -> Result<(), BoxError> {
-    // A split under this load can take seconds, and the election timeout decides how long calls wait for it.
-    let node = Node::start(config(0).data_dir(folder()).election_timeout(Duration::from_secs(5))).await?;
+    let node = Node::start(config(0).data_dir(folder())).await?;
     write(node.entities::<Purse>("purse").start().await?, 0..entities, entities).await?;
     node.shutdown().await;
     Ok(())

@@ -63,6 +63,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         audit_keep(keys.audit_keep),
         window(keys.window),
         live_entities_max(keys.live_entities_max),
+        memory_budget(keys.memory_budget.map(|size| size.0)),
         compression(keys.compression.map(|compression| compression.0)),
         level_max(keys.level_max),
         level_after(keys.level_after),

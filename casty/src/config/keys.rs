@@ -88,6 +88,7 @@ keys! {
     connect_timeout: Duration,
     window: usize,
     live_entities_max: usize,
+    memory_budget: units::Size,
     compression: CompressAbove,
     hold_reminders: bool,
     retired_types: Vec<String>,

@@ -309,7 +309,13 @@ pub(super) fn assemble_core(
         patience: RouterSettings::patience_with(config.effective_raft().election_max),
     };
     let router = Router::new(me, links.clone(), regions, router_settings, system.env().clone());
-    let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
+    let host = Host::of_system(
+        me,
+        links.clone(),
+        RaftSettings { seed, ..config.effective_raft() },
+        config.memory_budget,
+        system.name(),
+    );
     Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router)
 }
 
@@ -349,11 +355,13 @@ async fn open_stores(config: &NodeConfig) -> Result<Arc<dyn Stores>, StartError>
         return Ok(config.stores.clone());
     };
     let identity = Identity { node, cluster: config.name.clone() };
-    let settings = DiskSettings { fsync: config.effective_replication().fsync, ..DiskSettings::default() };
+    let budget = config.memory_budget;
+    let cache_bytes = usize::try_from(budget.cache).unwrap_or(usize::MAX);
+    let settings = DiskSettings { cache_bytes, fsync: config.effective_replication().fsync };
     let newest = config.levels.newest;
     let open = move || {
         Scratch::check_restored(&folder)?;
-        DiskStores::open_at(folder, &identity, &settings, newest)
+        DiskStores::open_at(folder, &identity, &settings, budget, newest)
     };
     let opened = spawn_blocking(open).await;
     let stores = opened.map_err(|ended| StartError::Record(ended.into()))??;

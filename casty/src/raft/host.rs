@@ -16,7 +16,7 @@ use super::{
     Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention, elections,
 };
 use crate::base::{GroupId, NodeKey, StableMap};
-use crate::storage::{LogPosition, LogStore, Vote, durably};
+use crate::storage::{LogPosition, LogStore, MemoryBudget, Vote, durably};
 
 /// All groups of one node. They share the connections to the peers.
 ///
@@ -52,12 +52,18 @@ pub(crate) struct Start<'a> {
 impl Host {
     /// Creates a host without groups.
     pub fn new(me: NodeKey, links: Arc<dyn Links>, settings: RaftSettings) -> Arc<Self> {
-        Self::of_system(me, links, settings, "")
+        Self::of_system(me, links, settings, MemoryBudget::default(), "")
     }
 
     /// Creates a host without groups, whose metrics have the label `system`.
-    pub(crate) fn of_system(me: NodeKey, links: Arc<dyn Links>, settings: RaftSettings, system: &str) -> Arc<Self> {
-        let mesh = Mesh::new(me, links.clone(), settings.clone());
+    pub(crate) fn of_system(
+        me: NodeKey,
+        links: Arc<dyn Links>,
+        settings: RaftSettings,
+        budget: MemoryBudget,
+        system: &str,
+    ) -> Arc<Self> {
+        let mesh = Mesh::new(me, links.clone(), settings.clone(), budget);
         Arc::new(Self {
             me,
             settings,

@@ -89,8 +89,8 @@ pub type Flushed = Box<dyn FnOnce(io::Result<()>) + Send>;
 ///
 /// One writer makes all writing calls, in order. Several tasks may read at the same time.
 ///
-/// No call blocks on a disk. A store that writes to a disk queues the work, serves reads from memory, and calls [`Flushed`] when
-/// the work is durable. Work must become durable in the order of the calls.
+/// Only a read of old entries may block on a disk. A store that writes to a disk queues the work, serves the latest entries from memory,
+/// and calls [`Flushed`] when the work is durable. Work must become durable in the order of the calls.
 ///
 /// If a call returns an error, the store can no longer be trusted, and the group stops.
 pub trait LogStore: Send + Sync + 'static {
@@ -107,6 +107,18 @@ pub trait LogStore: Send + Sync + 'static {
     /// Returns the stored entries whose index is in `range`, in order. The result ends with the entry that reaches `bytes_max`,
     /// so it has at least one entry if the range has one.
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<LogEntry>>;
+
+    /// Returns whether [`read`](Self::read) needs no disk for the entries from this index on.
+    #[doc(hidden)]
+    fn is_in_memory(&self, _first: u64) -> bool {
+        true
+    }
+
+    /// Returns the [sizes](LogEntry::bytes) of the stored entries whose index is in `range`, without reading a disk.
+    #[doc(hidden)]
+    fn sizes(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
+        Ok(self.read(range, u64::MAX)?.iter().map(LogEntry::bytes).collect())
+    }
 
     /// Removes all entries after `index`, or all entries if `index` is `None`.
     fn truncate_after(&self, index: Option<u64>) -> io::Result<()>;

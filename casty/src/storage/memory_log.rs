@@ -30,6 +30,7 @@ impl MemoryLog {
     }
 
     /// Returns a log with the data of another store. The entries must follow `purged` without a gap.
+    #[cfg(test)]
     pub(crate) fn filled(
         purged: Option<LogPosition>,
         entries: Vec<LogEntry>,

@@ -6,6 +6,7 @@
 
 pub(crate) mod archive;
 mod bucket;
+mod budget;
 mod disk;
 mod entities;
 mod log;
@@ -24,6 +25,7 @@ mod stores;
 #[cfg(test)]
 mod suite;
 
+pub(crate) use budget::MemoryBudget;
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
 pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup, check_backup_room, used_and_free};

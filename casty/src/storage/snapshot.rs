@@ -45,4 +45,16 @@ pub trait SnapshotStore: Send + Sync + 'static {
     /// `rows` are the rows of the last [`freeze`](super::StateStore::freeze) of the group's table, or `None` if the state machine
     /// has no table. A snapshot that ends before the saved one is ignored, and `done` is called when the saved one is durable.
     fn save(&self, snapshot: StoredSnapshot, rows: Option<FrozenRows>, done: Flushed) -> io::Result<()>;
+
+    /// Returns whether the memory of the node calls for a snapshot of this group, which has applied entries of this size since its last one.
+    #[doc(hidden)]
+    fn wants_save(&self, _applied_bytes: u64) -> bool {
+        false
+    }
+
+    /// Returns whether the node has so many changed rows that a group has to wait for the snapshot that it saves.
+    #[doc(hidden)]
+    fn is_out_of_memory(&self) -> bool {
+        false
+    }
 }

@@ -45,6 +45,7 @@ ask_timeout = "4s"
 connect_timeout = "6s"
 window = 64
 live_entities_max = 1_000
+memory_budget = "64MiB"
 compression = "4KiB"
 hold_reminders = true
 retired_types = ["coupon"]
@@ -129,6 +130,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .ask_timeout(seconds(4))
         .window(64)
         .live_entities_max(1_000)
+        .memory_budget(64 << 20)
         .compression(Compression::lz4_above(4_096))
         .hold_reminders()
         .retired_types(["coupon"])

@@ -13,6 +13,9 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration
 /// The range of the time between two points of an archive.
 const ARCHIVE_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3_600);
 
+/// The smallest memory budget, in bytes.
+const MEMORY_BUDGET_MIN: u64 = 8 << 20;
+
 /// The most bytes in the label of a build.
 const BUILD_BYTES_MAX: usize = 64;
 
@@ -120,6 +123,10 @@ impl NodeConfig {
             if let Some(time) = time.filter(|time| !TIMEOUTS.contains(time)) {
                 bad(setting, format!("{time:?} is out of range: set {:?} to {:?}", TIMEOUTS.start(), TIMEOUTS.end()));
             }
+        }
+        let budget = self.memory_budget.total();
+        if budget < MEMORY_BUDGET_MIN {
+            bad("memory_budget", format!("{budget} bytes are too few: set {}MiB or more", MEMORY_BUDGET_MIN >> 20));
         }
         if self.window < WINDOW_MIN {
             bad("window", format!("{} is too small: set {WINDOW_MIN} or more", self.window));

@@ -29,7 +29,7 @@ use crate::net::wire::ZONE_KEY;
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
 use crate::storage::archive::Archive;
-use crate::storage::{EntityStore, MemoryStores, Stores};
+use crate::storage::{EntityStore, MemoryBudget, MemoryStores, Stores};
 
 /// The name of a cluster that has no other.
 pub(super) const DEFAULT_NAME: &str = "casty";
@@ -67,6 +67,7 @@ pub struct NodeConfig {
     /// In simulations: a lower limit of the posts that wait in a group.
     pub(super) outbox_posts: Option<usize>,
     pub(super) live_entities_max: usize,
+    pub(super) memory_budget: MemoryBudget,
     pub(crate) holds_reminders: bool,
     pub(crate) retired_types: Vec<String>,
     pub(crate) build: Option<Arc<str>>,
@@ -136,6 +137,7 @@ impl NodeConfig {
             window: 2048,
             outbox_posts: None,
             live_entities_max: 250_000,
+            memory_budget: MemoryBudget::default(),
             holds_reminders: false,
             retired_types: Vec::new(),
             build: None,
@@ -402,6 +404,17 @@ impl NodeConfig {
         self
     }
 
+    /// Sets how many bytes of memory a node with a [`data_dir`](Self::data_dir) uses for stored data, however many groups it has: at
+    /// least 8 MiB. Default: 128 MiB.
+    ///
+    /// Half of it caches the file, a quarter holds the latest log entries, and a quarter the rows that have changed. With less memory, the
+    /// node reads and writes its disk more often, and refuses nothing. [Live entities](Self::live_entities_max), state machines and
+    /// requests take further memory. A node without a `data_dir` has all its data in memory, whatever this says.
+    pub fn memory_budget(mut self, bytes: u64) -> Self {
+        self.memory_budget = MemoryBudget::of(bytes);
+        self
+    }
+
     /// Sets how long the [audit record](crate::monitor::Monitor::audit) keeps the changes of operators. Default: 90 days. A time below
     /// one second counts as one second. The setting of the node that leads the meta group applies, so give all nodes the same.
     pub fn audit_keep(mut self, time: Duration) -> Self {
@@ -593,6 +606,7 @@ impl fmt::Debug for NodeConfig {
             .field("ask_timeout", &self.ask_timeout)
             .field("window", &self.window)
             .field("live_entities_max", &self.live_entities_max)
+            .field("memory_budget", &self.memory_budget.total())
             .field("compression", &self.compression)
             .field("drain_timeout", &self.drain_timeout)
             .field("audit_keep", &self.audit_keep)

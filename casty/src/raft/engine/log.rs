@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, Membership, OptionalSend};
 use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
 use super::core::Core;
@@ -27,16 +28,28 @@ use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, V
 
 /// The largest size of the entries in one message, in bytes. A single entry may be larger.
 const APPEND_BYTES_MAX: u64 = 1 << 20;
-/// The largest size of a group's entries that wait for a slow store, in bytes. At this size, the group's core waits.
-const UNFLUSHED_BYTES_MAX: u32 = 64 << 20;
 
 /// How long the core waits for the store although its group is closed.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
 
+/// The room for the entries of all groups that wait for a slow store. Without room, the core of a group waits.
+#[derive(Clone)]
+pub(super) struct Unflushed {
+    room: Arc<Semaphore>,
+    bytes_max: u32,
+}
+
+impl Unflushed {
+    pub(super) fn new(bytes_max: u64) -> Self {
+        let bytes_max = u32::try_from(bytes_max.min(Semaphore::MAX_PERMITS as u64)).unwrap_or(u32::MAX);
+        Self { room: Arc::new(Semaphore::new(bytes_max as usize)), bytes_max }
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct LogAdapter {
     store: Arc<dyn LogStore>,
-    unflushed: Arc<Semaphore>,
+    unflushed: Unflushed,
     transfers: Arc<Transfers>,
     /// The core that uses this log, once it runs.
     core: Arc<OnceLock<Core>>,
@@ -44,14 +57,20 @@ pub(super) struct LogAdapter {
 
 impl LogAdapter {
     /// Creates the log of the replica that sends its state through `transfers`.
-    pub(super) fn new(store: Arc<dyn LogStore>, transfers: Arc<Transfers>) -> Self {
-        let unflushed = Arc::new(Semaphore::new(UNFLUSHED_BYTES_MAX as usize));
+    pub(super) fn new(store: Arc<dyn LogStore>, unflushed: Unflushed, transfers: Arc<Transfers>) -> Self {
         Self { store, unflushed, transfers, core: Arc::default() }
     }
 
     /// Returns the place for the handle to the core that uses this log.
     pub(super) fn core(&self) -> Arc<OnceLock<Core>> {
         self.core.clone()
+    }
+
+    /// Reads entries that the store has only on its disk.
+    async fn read_disk(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<Entry>> {
+        let store = self.store.clone();
+        let reading = spawn_blocking(move || store.read(range, bytes_max));
+        self.wait(async { reading.await? }).await?.into_iter().map(library_entry).collect()
     }
 
     /// Waits for the store, on behalf of the core. If the group is closed, this ends with an error, because a full disk can take forever.
@@ -133,10 +152,16 @@ impl RaftLogReader<TypeConfig> for LogAdapter {
             Bound::Excluded(index) => *index,
             Bound::Unbounded => u64::MAX,
         };
+        if !self.store.is_in_memory(start) {
+            return Box::pin(self.read_disk(start..end, u64::MAX)).await;
+        }
         self.store.read(start..end, u64::MAX)?.into_iter().map(library_entry).collect()
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        if !self.store.is_in_memory(start) {
+            return Box::pin(self.read_disk(start..end, APPEND_BYTES_MAX)).await;
+        }
         self.store.read(start..end, APPEND_BYTES_MAX)?.into_iter().map(library_entry).collect()
     }
 
@@ -170,11 +195,11 @@ impl RaftLogStorage<TypeConfig> for LogAdapter {
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().map(stored_entry).collect::<io::Result<Vec<_>>>()?;
-        let bytes = entries.iter().map(LogEntry::bytes).sum::<u64>().min(u64::from(UNFLUSHED_BYTES_MAX)) as u32;
-        let permit = match self.unflushed.clone().try_acquire_many_owned(bytes) {
+        let bytes = entries.iter().map(LogEntry::bytes).sum::<u64>().min(u64::from(self.unflushed.bytes_max)) as u32;
+        let permit = match self.unflushed.room.clone().try_acquire_many_owned(bytes) {
             Ok(permit) => permit,
             Err(_) => {
-                let space = self.unflushed.clone().acquire_many_owned(bytes);
+                let space = self.unflushed.room.clone().acquire_many_owned(bytes);
                 self.wait(async { space.await.map_err(io::Error::other) }).await?
             }
         };

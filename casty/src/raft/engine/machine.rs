@@ -48,6 +48,8 @@ pub(super) struct MachineAdapter {
     compacted: watch::Sender<Option<u64>>,
     /// The save that is running because many rows have changed.
     saving: Option<Saving>,
+    /// The size of the commands that were applied since the last save began.
+    applied_bytes: u64,
     /// The size of the commands that were applied since other tasks have last had a turn, and the time that they took.
     turn: (u64, Duration),
 }
@@ -74,6 +76,7 @@ impl MachineAdapter {
             snapshot_due,
             compacted,
             saving: None,
+            applied_bytes: 0,
             turn: Default::default(),
         }
     }
@@ -95,6 +98,7 @@ impl MachineAdapter {
             if let EntryPayload::Normal(command) = &entry.payload {
                 let bytes = command.0.len() as u64 + ENTRY_BYTES;
                 log_bytes += bytes;
+                self.applied_bytes += bytes;
                 self.turn.0 += bytes;
             }
             let (parent, begun) = (self.replica.splits_at(&entry), Instant::now());
@@ -106,10 +110,10 @@ impl MachineAdapter {
             if let Some(responder) = responder {
                 responder.send(output);
             }
-            if state.machine.unsaved_bytes() >= self.checkpoint_bytes
-                && let Some(store) = self.replica.snapshots.clone()
+            if let Some(store) = &self.replica.snapshots
+                && (state.machine.unsaved_bytes() >= self.checkpoint_bytes || store.wants_save(self.applied_bytes))
             {
-                self.checkpoint(&*store, &state).await?;
+                self.checkpoint(&*store.clone(), &state).await?;
             }
             if self.turn.0 >= TURN_BYTES || self.turn.1 >= TURN_TIME {
                 self.turn = Default::default();
@@ -161,16 +165,23 @@ impl MachineAdapter {
     }
 
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many
-    /// changes are waiting for it: then it first waits until that save is done.
+    /// changes are waiting for it: then it first waits until that save is done. If the node is out of memory, it waits for the new save too.
     async fn checkpoint(&mut self, store: &dyn SnapshotStore, state: &State) -> io::Result<()> {
         if let Some(saving) = self.saving.take() {
-            if saving.is_empty() && state.machine.unsaved_bytes() < self.checkpoint_bytes * UNSAVED_CHECKPOINTS_MAX {
+            let has_room = state.machine.unsaved_bytes() < self.checkpoint_bytes * UNSAVED_CHECKPOINTS_MAX;
+            if saving.is_empty() && has_room && !store.is_out_of_memory() {
                 self.saving = Some(saving);
                 return Ok(());
             }
             saved::done(saving).await?;
         }
         self.saving = state.begin_save(store).map_err(io::Error::other)?;
+        self.applied_bytes = 0;
+        if store.is_out_of_memory()
+            && let Some(saving) = self.saving.take()
+        {
+            saved::done(saving).await?;
+        }
         Ok(())
     }
 }
@@ -205,6 +216,7 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
 
     async fn get_snapshot_builder(&mut self) -> LogCompaction {
         self.replica.log_bytes.send_replace(0);
+        self.applied_bytes = 0;
         let state = self.replica.lock().await;
         let meta = state.meta();
         let save = self.replica.snapshots.clone().map(|store| (store, state));

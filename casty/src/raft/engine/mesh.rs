@@ -14,13 +14,14 @@ use super::assemblies::Assemblies;
 use super::core::Core;
 use super::forgotten::Forgotten;
 use super::history::History;
+use super::log::Unflushed;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
 use crate::raft::{Links, RaftSettings, Retention};
-use crate::storage::LogStore;
+use crate::storage::{LogStore, MemoryBudget};
 
 /// The largest number of peer requests that are served at the same time, over all groups. Further requests are refused,
 /// and the peer tries again.
@@ -41,6 +42,7 @@ pub(in crate::raft) struct Mesh {
     next_id: AtomicU64,
     pub(super) requests: Arc<Semaphore>,
     pub(in crate::raft) retention: Arc<Retention>,
+    pub(super) unflushed: Unflushed,
     runtime: OnceLock<Handle>,
 }
 
@@ -99,7 +101,12 @@ impl OpenGroup {
 }
 
 impl Mesh {
-    pub(in crate::raft) fn new(me: NodeKey, links: Arc<dyn Links>, settings: RaftSettings) -> Arc<Self> {
+    pub(in crate::raft) fn new(
+        me: NodeKey,
+        links: Arc<dyn Links>,
+        settings: RaftSettings,
+        budget: MemoryBudget,
+    ) -> Arc<Self> {
         // Ids need not be secret. They only must not repeat the ids of the host's previous run.
         let first_id = stable_hash_parts(&[&me.0.to_le_bytes(), &settings.seed.to_le_bytes()]) >> 16;
         Arc::new(Self {
@@ -112,6 +119,7 @@ impl Mesh {
             next_id: AtomicU64::new(first_id),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
             retention: Arc::default(),
+            unflushed: Unflushed::new(budget.logs),
             runtime: OnceLock::new(),
         })
     }

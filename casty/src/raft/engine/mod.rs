@@ -118,7 +118,7 @@ impl Engine {
         let config = config::config(group, settings, may_elect)?;
         let (compacted, snapshots) = watch::channel(saved);
         let machine = machine::MachineAdapter::new(replica.clone(), settings, snapshot_due.clone(), compacted);
-        let log_adapter = log::LogAdapter::new(log.clone(), replica.transfers.clone());
+        let log_adapter = log::LogAdapter::new(log.clone(), mesh.unflushed.clone(), replica.transfers.clone());
         let core_of_log = log_adapter.core();
         let network = network::Network { mesh: mesh.clone(), group };
         let raft = quiet(Raft::new(me.0, config, network, log_adapter, machine))

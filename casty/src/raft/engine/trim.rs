@@ -10,7 +10,7 @@ use super::Engine;
 use super::machine::ENTRY_BYTES;
 use crate::raft::RaftError;
 use crate::raft::retention::Surplus;
-use crate::storage::{LogEntry, LogStore};
+use crate::storage::LogStore;
 
 /// The largest size of the entries that stay before a snapshot, in bytes.
 const KEPT_BYTES_MAX: u64 = 16 << 20;
@@ -39,8 +39,8 @@ impl Engine {
             if let Some(snapshot) = snapshot
                 && let Ok(Some(through)) = last_to_purge(&*log, snapshot, kept)
             {
-                let size = |entries: Vec<LogEntry>| entries.iter().map(|entry| entry.bytes() + ENTRY_BYTES).sum();
-                surplus.add(through, |first| log.read(first..through + 1, u64::MAX).map_or(0, size));
+                let sum = |sizes: Vec<u64>| sizes.iter().map(|bytes| bytes + ENTRY_BYTES).sum();
+                surplus.add(through, |first| log.sizes(first..through + 1).map_or(0, sum));
             }
             if let Some((through, snapshot)) = surplus.release().zip(snapshot) {
                 self.core.unless_closed(self.purge(through, snapshot)).await;
@@ -78,9 +78,13 @@ impl Engine {
 fn last_to_purge(log: &dyn LogStore, snapshot: u64, kept: u64) -> io::Result<Option<u64>> {
     let first = (snapshot + 1).saturating_sub(kept);
     let mut bytes = 0;
-    let too_large = log.read(first..snapshot + 1, u64::MAX)?.into_iter().rev().find(|entry| {
-        bytes += entry.bytes();
-        bytes > KEPT_BYTES_MAX
-    });
-    Ok(too_large.map(|entry| entry.at.index).or(first.checked_sub(1)))
+    // A log may end before a snapshot that has come from the leader.
+    let end = log.bounds()?.last.map_or(0, |last| last.index.min(snapshot) + 1);
+    for (index, size) in (0..end).rev().zip(log.sizes(first..end)?.into_iter().rev()) {
+        bytes += size;
+        if bytes > KEPT_BYTES_MAX {
+            return Ok(Some(index));
+        }
+    }
+    Ok(first.checked_sub(1))
 }

@@ -60,7 +60,7 @@ impl ClusterFile {
     pub(crate) fn into_stores(self, folder: &Path, identity: &Identity) -> io::Result<DiskStores> {
         let Self { store, mut unfinished } = self;
         unfinished.0 = None;
-        DiskStores::start(folder, store, identity).map_err(cause)
+        DiskStores::start(folder, store, identity, Default::default()).map_err(cause)
     }
 
     /// Adds rows to the table of a group.

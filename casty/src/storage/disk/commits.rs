@@ -158,8 +158,28 @@ impl StoreFile {
         }
     }
 
+    /// Returns the journal, if it takes synced frames.
+    pub(super) fn synced_journal(&self) -> Option<&SyncedJournal> {
+        match &self.journal {
+            Journal::Synced(journal) if journal.has_begun() => Some(journal),
+            Journal::None | Journal::Synced(_) | Journal::Lazy(_) => None,
+        }
+    }
+
+    /// Writes checkpoints in a synced transaction that keeps the epoch, so the journal may take frames meanwhile. The file must have
+    /// all earlier entries. The caller holds `writing`.
+    pub(super) fn write_within_epoch(&self, checkpoints: &[&Work]) -> Result<Vec<Work>, StoreError> {
+        self.transact(
+            |tables| apply(tables, checkpoints.iter().copied()),
+            |mut write, _| {
+                write.set_two_phase_commit(true);
+                self.commit(write)
+            },
+        )
+    }
+
     /// Returns whether the journal has taken some work. An error is counted, and logged ever more rarely.
-    fn is_added(&self, added: io::Result<bool>) -> bool {
+    pub(super) fn is_added(&self, added: io::Result<bool>) -> bool {
         added.unwrap_or_else(|error| {
             let errors = self.journal_errors.fetch_add(1, Ordering::Relaxed) + 1;
             if errors.is_power_of_two() {
@@ -224,7 +244,7 @@ impl StoreFile {
     }
 
     /// Writes the backlog and further work in a synced transaction. Afterwards the journal `goes_on`, or ends.
-    fn write_with_backlog<'a>(
+    pub(super) fn write_with_backlog<'a>(
         &self,
         journal: &SyncedJournal,
         work: impl Iterator<Item = &'a Work>,

@@ -4,12 +4,14 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::read_ahead::ReadAhead;
-use super::work::{Lane, Queued, Work};
+use super::work::{Checkpoint, Lane, Queued, Work};
 
 /// The size in bytes after which a transaction takes no more work, so that later work does not wait too long.
 const TRANSACTION_BYTES: u64 = 64 << 20;
 /// The size in bytes after which a transaction takes no more bulk work, so that entries and votes do not wait too long.
 const BULK_BYTES: u64 = 512 << 10;
+/// Checkpoints with this many rows take much longer than a further transaction, because each row may have a page of its own.
+const LONG_ROWS: usize = 1_024;
 /// The longest pause of a lane. With longer pauses on a slow disk, the node that sends rows would assume that they are lost.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -90,6 +92,26 @@ impl Lanes {
         (batch.urgent || batch.bulk.is_some()).then_some(batch)
     }
 
+    /// Takes all entries and votes, to write them during the transaction of a batch.
+    pub(super) fn take_beside(&mut self, batch: &mut Batch) -> Vec<Queued> {
+        batch.urgent |= !self.urgent.is_empty();
+        self.urgent.drain(..).collect()
+    }
+
+    /// Returns work to the front of the entries and votes.
+    pub(super) fn put_back(&mut self, urgent: Vec<Queued>) {
+        for queued in urgent.into_iter().rev() {
+            self.urgent.push_front(queued);
+        }
+    }
+
+    /// Ends the pause of the snapshots, because groups wait for them.
+    pub(super) fn hurry_snapshots(&mut self) {
+        if let Some(bulk) = self.bulk.iter_mut().find(|bulk| bulk.lane == Lane::Snapshots) {
+            bulk.paused_until = None;
+        }
+    }
+
     /// Records that a transaction was written, and queues its follow-up work. Work that arrived in the meantime must have been
     /// pushed before.
     pub(super) fn written(&mut self, batch: &Batch, took: Duration, follow_up: Vec<Work>) {
@@ -130,6 +152,17 @@ impl BulkLane {
 }
 
 impl Batch {
+    /// Returns the position of the bulk work, if it takes long and changes no log.
+    pub(super) fn long_checkpoints(&self) -> Option<usize> {
+        let first = self.queued.iter().position(|queued| queued.work.lane() != Lane::Urgent)?;
+        let mut changed = 0;
+        for queued in &self.queued[first..] {
+            let Work::Checkpoint(Checkpoint { rows, child: None, .. }) = &queued.work else { return None };
+            changed += rows.iter().flat_map(|rows| &rows.layers).map(|layer| layer.len()).sum::<usize>();
+        }
+        (changed >= LONG_ROWS).then_some(first)
+    }
+
     /// Returns the approximate number of bytes that the batch writes.
     pub(super) fn bytes(&self) -> u64 {
         self.queued.iter().map(|queued| queued.work.bytes()).sum()

@@ -4,6 +4,9 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
+use super::cached_entries::{CachedEntries, Mark};
 use super::free_space::Space;
 use super::snapshots::DiskSnapshots;
 use super::state::DiskState;
@@ -11,13 +14,15 @@ use super::tables;
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::GroupId;
-use crate::storage::{Flushed, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, SnapshotStore, Vote};
+use crate::storage::{Flushed, LogBounds, LogEntry, LogPosition, LogStore, SnapshotStore, Vote};
 
-/// A log that is held completely in memory and written to the file by the node's writer. Reads use the memory, so reading an
-/// entry that was just appended never waits for the disk. The size is bounded because the group purges its log.
+/// A log that the node's writer writes to the file. An entry stays in memory at least until it is written, and then as long as the
+/// [budget](super::memory) has room for it. Earlier entries are read from the file.
 pub(super) struct DiskLog {
     group: GroupId,
-    memory: MemoryLog,
+    entries: Arc<Mutex<CachedEntries>>,
+    vote: Mutex<Option<Vote>>,
+    forgotten: Mutex<Option<LogPosition>>,
     writer: Arc<Writer>,
     pub(super) snapshots: Arc<DiskSnapshots>,
 }
@@ -26,10 +31,42 @@ impl DiskLog {
     /// Loads the log of a group from the file. The journal has none of its entries, because the removal of an earlier instance is a
     /// transaction.
     pub(super) fn load(group: GroupId, writer: Arc<Writer>) -> io::Result<Self> {
-        let stored = writer.read(|read| tables::read_log(read, group))?;
-        let memory = MemoryLog::filled(stored.purged, stored.entries, stored.vote, stored.forgotten);
+        let memory = &writer.memory;
+        let (stored, entries) = writer.read(|read| {
+            let stored = tables::read_log_without_entries(read, group)?;
+            let mut entries = CachedEntries::new(stored.purged, memory.log_bytes.charge(0));
+            tables::visit_log(read, group, stored.purged, &mut |entry| {
+                let Ok(mark) = entries.append(&[entry]) else { unreachable!("the entries have no gap") };
+                entries.set_written(mark);
+                entries.evict_to(memory.budget.logs / 2);
+                memory.trim_logs();
+            })?;
+            Ok((stored, entries))
+        })?;
+        let entries = memory.add_log(entries);
         let snapshots = Arc::new(DiskSnapshots::load(group, writer.clone())?);
-        Ok(Self { group, memory, writer, snapshots })
+        Ok(Self { group, entries, vote: stored.vote.into(), forgotten: stored.forgotten.into(), writer, snapshots })
+    }
+
+    /// Reads entries that were evicted at the time of `mark`. Returns `None` if some of them may have been removed since.
+    fn read_evicted(&self, range: &Range<u64>, mark: Mark) -> io::Result<Option<Vec<LogEntry>>> {
+        self.writer.read_file(|file| {
+            file.read_with_backlog(|read, backlog| {
+                // A removal is noted before it is queued, so this transaction has none that is unknown here.
+                if !self.entries.lock().still_has(range.start, mark) || self.snapshots.is_retired() {
+                    return Ok(None);
+                }
+                let mut entries = tables::read_entries(read, self.group, range)?;
+                for (_, appended) in backlog.appends.iter().filter(|(group, _)| *group == self.group) {
+                    entries.extend(appended.iter().filter(|entry| range.contains(&entry.at.index)).cloned());
+                }
+                let mut found = entries.iter().map(|entry| entry.at.index);
+                match range.clone().find(|index| found.next() != Some(*index)) {
+                    Some(index) => Err(tables::missing_entry(self.group, index)),
+                    None => Ok(Some(entries)),
+                }
+            })
+        })
     }
 
     /// Returns the group's table, as of the last snapshot.
@@ -43,60 +80,92 @@ impl DiskLog {
     }
 }
 
-fn ignored() -> Flushed {
-    Box::new(|_| {})
-}
-
 impl LogStore for DiskLog {
     fn bounds(&self) -> io::Result<LogBounds> {
         self.writer.check()?;
-        self.memory.bounds()
+        Ok(self.entries.lock().bounds())
     }
 
     fn append(&self, entries: Vec<LogEntry>, done: Flushed) -> io::Result<()> {
         self.writer.check()?;
-        self.memory.append(entries.clone(), ignored())?;
-        self.writer.queue(Work::Append(self.group, entries), Some(done))
+        let mark = self.entries.lock().append(&entries)?;
+        let cached = self.entries.clone();
+        let memory = self.writer.memory.clone();
+        memory.trim_logs();
+        let written = move |result: io::Result<()>| {
+            if result.is_ok() {
+                cached.lock().set_written(mark);
+                memory.trim_logs();
+            }
+            done(result);
+        };
+        self.writer.queue(Work::Append(self.group, entries), Some(Box::new(written)))
     }
 
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<LogEntry>> {
+        loop {
+            self.writer.check()?;
+            let entries = self.entries.lock();
+            let (evicted, cached) = entries.read(range.clone(), bytes_max);
+            let mark = entries.mark();
+            drop(entries);
+            if evicted.is_empty() {
+                return Ok(cached);
+            }
+            if let Some(mut all) = self.read_evicted(&evicted, mark)? {
+                all.extend(cached);
+                return Ok(all);
+            }
+            if self.snapshots.is_retired() {
+                return Err(io::Error::other("cannot read the log: the group was forgotten"));
+            }
+        }
+    }
+
+    fn is_in_memory(&self, first: u64) -> bool {
+        let is_cached = self.entries.lock().is_cached_from(first);
+        // A simulated file is in memory, and the simulator allows no other thread.
+        is_cached || !self.writer.has_thread()
+    }
+
+    fn sizes(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
         self.writer.check()?;
-        self.memory.read(range, bytes_max)
+        Ok(self.entries.lock().sizes(range).collect())
     }
 
     fn truncate_after(&self, index: Option<u64>) -> io::Result<()> {
         self.writer.check()?;
-        self.memory.truncate_after(index)?;
+        self.entries.lock().truncate_after(index);
         self.writer.queue(Work::Truncate(self.group, index), None)
     }
 
     fn purge(&self, through: LogPosition) -> io::Result<()> {
-        if self.bounds()?.purged.is_some_and(|purged| purged.index >= through.index) {
+        self.writer.check()?;
+        if !self.entries.lock().purge(through) {
             return Ok(());
         }
-        self.memory.purge(through)?;
         self.writer.queue(Work::Purge(self.group, through), None)
     }
 
     fn save_vote(&self, vote: Vote, done: Flushed) -> io::Result<()> {
         self.writer.check()?;
-        self.memory.save_vote(vote, ignored())?;
+        *self.vote.lock() = Some(vote);
         self.writer.queue(Work::Vote(self.group, vote), Some(done))
     }
 
     fn vote(&self) -> io::Result<Option<Vote>> {
         self.writer.check()?;
-        self.memory.vote()
+        Ok(*self.vote.lock())
     }
 
     fn forgotten(&self) -> io::Result<Option<LogPosition>> {
         self.writer.check()?;
-        self.memory.forgotten()
+        Ok(*self.forgotten.lock())
     }
 
     fn set_forgotten(&self, end: LogPosition, done: Flushed) -> io::Result<()> {
         self.writer.check()?;
-        self.memory.set_forgotten(end, ignored())?;
+        *self.forgotten.lock() = Some(end);
         self.writer.queue(Work::Forgotten(self.group, end), Some(done))
     }
 

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use super::memory::Memory;
 use crate::base::Tally;
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 
@@ -10,6 +11,8 @@ const SYNC: &str = "casty_log_sync_seconds";
 const STORED: &str = "casty_store_bytes";
 const JOURNAL_ERRORS: &str = "casty_journal_errors_total";
 const FREE: &str = "casty_disk_free_bytes";
+const MEMORY: &str = "casty_store_memory_bytes";
+const BUDGET: &str = "casty_store_memory_budget_bytes";
 
 /// The metrics of one store. They have the label `system`.
 pub(super) struct Meters {
@@ -17,6 +20,9 @@ pub(super) struct Meters {
     pub(super) sync_times: Tally,
     stored: Gauge,
     free: Gauge,
+    log_memory: Gauge,
+    row_memory: Gauge,
+    budget: Gauge,
     journal_errors: Counter,
     /// The value of that counter.
     counted_errors: AtomicU64,
@@ -28,12 +34,19 @@ impl Meters {
         describe_gauge(STORED, "The size of the node's file.");
         describe_gauge(FREE, "The free space on the disk of the node's file.");
         describe_counter(JOURNAL_ERRORS, "Writes and syncs of the journal that have failed.");
+        describe_gauge(MEMORY, "The memory of the log entries and of the changed rows of all groups.");
+        describe_gauge(BUDGET, "The memory that logs, changed rows and the cache may take together.");
         let labels = [("system", system.to_owned().into())];
+        let memory =
+            |part: &'static str| Gauge::new(MEMORY, &[("system", system.to_owned().into()), ("part", part.into())]);
         Self {
             sync: Histogram::new(SYNC, &labels),
             sync_times: Tally::default(),
             stored: Gauge::new(STORED, &labels),
             free: Gauge::new(FREE, &labels),
+            log_memory: memory("logs"),
+            row_memory: memory("rows"),
+            budget: Gauge::new(BUDGET, &labels),
             journal_errors: Counter::new(JOURNAL_ERRORS, &labels),
             counted_errors: AtomicU64::new(0),
         }
@@ -43,6 +56,12 @@ impl Meters {
     pub(super) fn synced(&self, took: Duration) {
         self.sync.record(took.as_secs_f64());
         self.sync_times.record(took);
+    }
+
+    pub(super) fn set_memory(&self, memory: &Memory) {
+        self.log_memory.set(memory.log_bytes.get() as f64);
+        self.row_memory.set(memory.row_bytes.get() as f64);
+        self.budget.set(memory.budget.total() as f64);
     }
 
     /// Sets how many errors the journal has had.

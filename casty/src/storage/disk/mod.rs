@@ -1,5 +1,7 @@
 //! Keeps all data of a node in one file. Only this module uses redb, the library that writes the file.
 
+mod beside;
+mod cached_entries;
 mod changes;
 mod checksum;
 mod cluster_file;
@@ -16,6 +18,7 @@ mod lanes;
 mod lazy_journal;
 mod lock;
 mod log;
+mod memory;
 mod meters;
 mod offline;
 #[cfg(feature = "export")]
@@ -54,7 +57,10 @@ use parking_lot::Mutex;
 use redb::ReadTransaction;
 use tokio::task::spawn_blocking;
 
-use super::{BackupError, ChildGroup, DiskTrouble, Flushed, FrozenRows, LogStore, StateStore, StoredSnapshot, Stores};
+use super::{
+    BackupError, ChildGroup, DiskTrouble, Flushed, FrozenRows, LogStore, MemoryBudget, StateStore, StoredSnapshot,
+    Stores,
+};
 use crate::base::{GroupId, Level, StableMap};
 use file::StoreFile;
 use free_space::Space;
@@ -77,7 +83,7 @@ pub(super) use state::read_unsaved;
 /// Keeps all data of a node in one file and its journal. The folder of the file belongs to one process at a time.
 ///
 /// Logs, votes and snapshots are durable when the store reports them as durable. The file has the rows of a table as of the
-/// group's last snapshot. Memory holds the rows that have changed since then, and a [cache](DiskSettings::cache_bytes).
+/// group's last snapshot. Memory holds the rows that have changed since then, the latest entries, and a [cache](DiskSettings::cache_bytes).
 ///
 /// After a failed read or write, every call fails with an error that names the file, until the store is opened again.
 /// [`Stores::failure`] completes then, too. The same happens if a checksum shows that a value is not the one that was written, so
@@ -124,11 +130,12 @@ impl DiskStores {
         folder: impl AsRef<Path>,
         identity: &Identity,
         settings: &DiskSettings,
+        budget: MemoryBudget,
         newest: u16,
     ) -> Result<Self, StoreError> {
         let folder = folder.as_ref();
         let file = StoreFile::open(folder, identity, settings, newest)?;
-        let stores = Self::start(folder, file, identity)?;
+        let stores = Self::start(folder, file, identity, budget)?;
         let io = |why: io::Error| StoreError::Io { file: folder.to_owned(), why: why.into() };
         let lost = stores.record.lock().is_none() && unsynced::has_set_aside_file(folder).map_err(io)?;
         Ok(Self { lost, ..stores })
@@ -140,13 +147,14 @@ impl DiskStores {
         identity: &Identity,
         settings: &DiskSettings,
     ) -> Result<Self, StoreError> {
-        Self::open_at(folder, identity, settings, Level::NEWEST)
+        Self::open_at(folder, identity, settings, MemoryBudget::default(), Level::NEWEST)
     }
 
-    fn start(folder: &Path, file: StoreFile, identity: &Identity) -> Result<Self, StoreError> {
+    fn start(folder: &Path, file: StoreFile, identity: &Identity, budget: MemoryBudget) -> Result<Self, StoreError> {
         let found = file.read(FileContents::read)?;
         let io = |why: io::Error| StoreError::Io { file: folder.to_owned(), why: why.into() };
-        Self::with(Writer::start(file, found.newest, Meters::new(&identity.cluster)).map_err(io)?, found).map_err(io)
+        Self::with(Writer::start(file, found.newest, Meters::new(&identity.cluster), budget).map_err(io)?, found)
+            .map_err(io)
     }
 
     #[cfg(feature = "testkit")]

@@ -58,6 +58,10 @@ impl DiskSnapshots {
         Ok(state)
     }
 
+    pub(super) fn is_retired(&self) -> bool {
+        self.newest.lock().retired
+    }
+
     /// Refuses all further snapshots.
     pub(super) fn retire(&self) {
         self.newest.lock().retired = true;
@@ -81,6 +85,21 @@ impl SnapshotStore for DiskSnapshots {
 
     fn save(&self, snapshot: StoredSnapshot, rows: Option<FrozenRows>, done: Flushed) -> io::Result<()> {
         self.save_with(snapshot, rows, None, done)
+    }
+
+    fn wants_save(&self, applied_bytes: u64) -> bool {
+        let memory = &self.writer.memory;
+        // A state machine has no table. Its snapshot has its whole state, and frees nothing.
+        let table = || self.newest.lock().table.as_ref().and_then(Weak::upgrade);
+        if applied_bytes >= memory.share_of_replay() {
+            return table().is_some();
+        }
+        let Some(share) = memory.share_of_rows() else { return false };
+        table().is_some_and(|table| table.read().unqueued_memory() > share)
+    }
+
+    fn is_out_of_memory(&self) -> bool {
+        self.writer.memory.has_too_many_rows()
     }
 }
 

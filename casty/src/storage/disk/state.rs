@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::memory::Charge;
 use super::overlay::OverlayReader;
 use super::point_in_time::MomentReader;
 use super::rows::{self, Generation};
@@ -23,6 +24,9 @@ use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, 
 
 /// The size of the rows that are read at a time to measure a table.
 const MEASURED_BYTES: usize = 1 << 20;
+
+/// The memory that a changed row takes besides its key and its value, in bytes.
+const ROW_OVERHEAD: u64 = 80;
 
 /// A row that was put (`Some`) or deleted.
 type Changed = Option<Box<[u8]>>;
@@ -45,6 +49,10 @@ impl Changes {
 
     fn insert(&mut self, key: &[u8], value: Changed) {
         _ = if is_ordered(key) { self.ordered.insert(key.into(), value) } else { self.plain.insert(key.into(), value) };
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.plain.len() + self.ordered.len()
     }
 
     fn is_empty(&self) -> bool {
@@ -99,6 +107,10 @@ pub(super) struct DiskTable {
     changes: Changes,
     /// The size in bytes of the keys and values in `changes`.
     bytes: u64,
+    /// The memory of `changes`.
+    charge: Charge,
+    /// Counts the table among those of the node.
+    _counted: Charge,
     /// The changes of earlier freezes that are not in the file yet, oldest first.
     layers: VecDeque<Layer>,
     /// The number of times that the table was frozen.
@@ -108,6 +120,7 @@ pub(super) struct DiskTable {
 struct Layer {
     number: u64,
     changes: Arc<Changes>,
+    charge: Charge,
     /// Whether the changes have been queued for the writer.
     queued: bool,
 }
@@ -147,8 +160,18 @@ impl UnsavedRows {
 impl DiskState {
     /// Returns a table with rows of a generation, which may have none yet.
     pub(super) fn open(group: GroupId, (generation, buckets): (Generation, Buckets), writer: Arc<Writer>) -> Self {
-        let (size, changes, bytes, layers, frozen) = Default::default();
-        let table = DiskTable { generation, buckets, former: None, size, changes, bytes, layers, frozen };
+        let table = DiskTable {
+            generation,
+            buckets,
+            former: None,
+            size: Default::default(),
+            changes: Changes::default(),
+            bytes: 0,
+            charge: writer.memory.row_bytes.charge(0),
+            _counted: writer.memory.tables.charge(1),
+            layers: VecDeque::new(),
+            frozen: 0,
+        };
         Self { group, writer, table: Arc::new(RwLock::new(table)) }
     }
 
@@ -169,6 +192,16 @@ impl DiskState {
 }
 
 impl DiskTable {
+    /// Returns the memory that another snapshot would free.
+    pub(super) fn unqueued_memory(&self) -> u64 {
+        let frozen = self.layers.iter().filter(|layer| !layer.queued).map(|layer| layer.charge.get());
+        self.charge.get() + frozen.sum::<u64>()
+    }
+
+    fn update_charge(&mut self) {
+        self.charge.set(self.bytes + ROW_OVERHEAD * self.changes.len() as u64);
+    }
+
     /// Returns the changed value of a row, if the row has changed since the last snapshot.
     fn changed(&self, key: &[u8]) -> Option<&Option<Box<[u8]>>> {
         let frozen = || self.layers.iter().rev().find_map(|layer| layer.changes.get(key));
@@ -184,6 +217,7 @@ impl DiskTable {
         } else {
             self.changes.insert(key, value);
         }
+        self.update_charge();
     }
 }
 
@@ -228,14 +262,17 @@ impl StateStore for DiskState {
 
     fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
         self.writer.check()?;
-        if let DiskTable { changes, bytes, .. } = &mut *self.table.write()
+        let mut table = self.table.write();
+        if let DiskTable { changes, bytes, .. } = &mut *table
             && let Some(Some(value)) = changes.get_mut(key)
         {
             *bytes -= value.len() as u64;
             update_in_place(value, change);
             *bytes += value.len() as u64;
+            table.update_charge();
             return Ok(());
         }
+        drop(table);
         let mut value = self.get(key)?.map_or_else(Vec::new, Vec::from);
         if change(&mut value) {
             self.table.write().change(key, Some(value.into()));
@@ -276,10 +313,11 @@ impl StateStore for DiskState {
         let mut table = self.table.write();
         let changes = std::mem::take(&mut table.changes);
         let (writer, bytes) = (Arc::downgrade(&self.writer), std::mem::take(&mut table.bytes));
+        let charge = table.charge.take();
         table.frozen += 1;
         let layer = table.frozen;
         if !changes.is_empty() {
-            table.layers.push_back(Layer { number: layer, changes: changes.into(), queued: false });
+            table.layers.push_back(Layer { number: layer, changes: changes.into(), charge, queued: false });
         }
         let unsaved = Unsaved {
             writer,
@@ -441,6 +479,7 @@ impl StagedRows for DiskStaged {
         table.former = None;
         table.changes = Changes::default();
         table.bytes = 0;
+        table.update_charge();
         table.layers.clear();
         drop(table);
         self.adopted = true;

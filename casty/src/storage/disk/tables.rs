@@ -1,7 +1,7 @@
 //! The tables of the file, and the functions that read them. The functions that change them are in `changes`.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, TableDefinition, WriteTransaction};
@@ -224,23 +224,62 @@ pub(super) fn check_groups(read: &ReadTransaction) -> Result<(), redb::Error> {
 }
 
 pub(super) fn read_log(read: &ReadTransaction, group: GroupId) -> Result<StoredLog, redb::Error> {
+    let mut log = read_log_without_entries(read, group)?;
+    visit_log(read, group, log.purged, &mut |entry| log.entries.push(entry))?;
+    Ok(log)
+}
+
+pub(super) fn read_log_without_entries(read: &ReadTransaction, group: GroupId) -> Result<StoredLog, redb::Error> {
     let vote = read.open_table(VOTES)?.get(group.0)?.map(|row| vote(group.0, row.value())).transpose()?;
     let purged = read.open_table(PURGED)?.get(group.0)?.map(|row| row.value());
     let purged = purged.map(|row| position(Place::Purged(group.0), row)).transpose()?;
     let forgotten = forgotten(read)?.map(|table| table.get(group.0)).transpose()?.flatten().map(|row| row.value());
     let forgotten = forgotten.map(|row| position(Place::Forgotten(group.0), row)).transpose()?;
+    Ok(StoredLog { purged, entries: Vec::new(), vote, forgotten })
+}
+
+/// Passes all entries of a group to `visit`. Fails unless they follow `purged` without a gap.
+pub(super) fn visit_log(
+    read: &ReadTransaction,
+    group: GroupId,
+    purged: Option<LogPosition>,
+    visit: &mut dyn FnMut(LogEntry),
+) -> Result<(), redb::Error> {
     let first = purged.map_or(0, |purged| purged.index + 1);
-    let mut entries = Vec::new();
     for (next, row) in (first..).zip(read.open_table(ENTRIES)?.range((group.0, 0)..=(group.0, u64::MAX))?) {
         let (key, value) = row?;
-        let ((_, index), (checksum, term, kind, payload)) = (key.value(), value.value());
-        if index != next {
-            return Err(StorageError::Corrupted(format!("entry {next} in the log of group {group} is missing")).into());
+        if key.value().1 != next {
+            return Err(missing_entry(group, next));
         }
-        Place::Entry(group.0, index).check(checksum, &[term, kind.into()], payload)?;
-        entries.push(LogEntry { at: LogPosition { term, index }, payload: payload_of(kind, payload)? });
+        visit(entry(key.value(), value.value())?);
     }
-    Ok(StoredLog { purged, entries, vote, forgotten })
+    Ok(())
+}
+
+/// Returns the entries that the file has in a range.
+pub(super) fn read_entries(
+    read: &ReadTransaction,
+    group: GroupId,
+    range: &Range<u64>,
+) -> Result<Vec<LogEntry>, redb::Error> {
+    let mut entries = Vec::new();
+    for row in read.open_table(ENTRIES)?.range((group.0, range.start)..(group.0, range.end))? {
+        let (key, value) = row?;
+        entries.push(entry(key.value(), value.value())?);
+    }
+    Ok(entries)
+}
+
+fn entry(
+    (group, index): (u16, u64),
+    (checksum, term, kind, payload): (u64, u64, u8, &[u8]),
+) -> Result<LogEntry, redb::Error> {
+    Place::Entry(group, index).check(checksum, &[term, kind.into()], payload)?;
+    Ok(LogEntry { at: LogPosition { term, index }, payload: payload_of(kind, payload)? })
+}
+
+pub(super) fn missing_entry(group: GroupId, index: u64) -> redb::Error {
+    StorageError::Corrupted(format!("entry {index} in the log of group {group} is missing")).into()
 }
 
 /// Returns the table of the last positions of removed logs. Files of earlier releases do not have it before they are written.

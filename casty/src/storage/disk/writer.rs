@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::task::{Context, Poll, ready};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
@@ -11,11 +12,11 @@ use redb::ReadTransaction;
 use tokio::sync::SetOnce;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::StoreError;
 use super::file::StoreFile;
 use super::free_space::Space;
 use super::lanes::{Batch, Lanes};
 use super::lock::FolderLock;
+use super::memory::Memory;
 use super::meters::Meters;
 use super::pace::Pace;
 use super::read_ahead::ReadAhead;
@@ -23,18 +24,21 @@ use super::rows::Generation;
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
+use super::synced_journal::SyncedJournal;
 use super::work::{Queued, Work};
+use super::{StoreError, beside};
 use crate::base::{GroupId, line};
-use crate::storage::{DiskTrouble, DiskVitals, Flushed};
+use crate::storage::{DiskTrouble, DiskVitals, Flushed, MemoryBudget};
 
 /// Collects the work of all groups and writes it in shared transactions, each with one fsync. A transaction takes only some of
 /// the rows that wait, because there can be many.
 ///
-/// The queue has no bound of its own: each group bounds its own work in the queue.
+/// The queue has no bound of its own: the groups keep their work in the queue within the memory budget.
 ///
 /// After a failed write, the contents of the disk are unknown. So nothing more is written, and all queued and later work fails.
 /// The same happens after a failed read, and when damage is found.
 pub(super) struct Writer {
+    pub(super) memory: Arc<Memory>,
     health: Arc<Health>,
     /// `None` after the store was closed.
     open: RwLock<Option<Open>>,
@@ -68,13 +72,16 @@ struct Open {
 
 impl Writer {
     /// Starts the thread. `newest` is the highest generation number in the file.
-    pub(super) fn start(file: StoreFile, newest: u32, meters: Meters) -> Result<Self, io::Error> {
-        let (writer, mut work) = Self::new(file, newest, meters, Instant::now);
+    pub(super) fn start(file: StoreFile, newest: u32, meters: Meters, budget: MemoryBudget) -> Result<Self, io::Error> {
+        let (writer, mut work) = Self::new(file, newest, meters, budget, Instant::now);
         let (meters, mut disk) = (writer.meters.clone(), SlowDisk::default());
         let run = move || {
             while let Some(mut batch) = work.wait() {
                 let started = Instant::now();
-                let follow_up = work.write(&mut batch);
+                let follow_up = match batch.long_checkpoints() {
+                    Some(first) => work.write_long(&mut batch, first, &meters),
+                    None => work.write(&mut batch),
+                };
                 let took = started.elapsed();
                 meters.synced(took);
                 disk.synced(work.file.path(), batch.bytes(), took);
@@ -93,7 +100,10 @@ impl Writer {
     #[cfg(feature = "testkit")]
     pub(super) fn simulate(file: StoreFile, newest: u32, disk: SimulatedDisk) -> Self {
         let full_disk = file.full_disk.clone();
-        let (writer, mut work) = Self::new(file, newest, Meters::new(""), || tokio::time::Instant::now().into_std());
+        // Simulations write little, and should read entries from the file too.
+        let budget = MemoryBudget { logs: 16 << 10, ..MemoryBudget::default() };
+        let (writer, mut work) =
+            Self::new(file, newest, Meters::new(""), budget, || tokio::time::Instant::now().into_std());
         tokio::spawn(async move {
             loop {
                 work.drain();
@@ -111,12 +121,20 @@ impl Writer {
         writer
     }
 
-    fn new(file: StoreFile, newest: u32, meters: Meters, now: fn() -> Instant) -> (Self, WriterLoop) {
+    fn new(
+        file: StoreFile,
+        newest: u32,
+        meters: Meters,
+        budget: MemoryBudget,
+        now: fn() -> Instant,
+    ) -> (Self, WriterLoop) {
         file.begin_waiting();
         let released = file.lock.as_ref().map(FolderLock::released);
         let (file, health, (sender, queue)) = (Arc::new(file), Arc::<Health>::default(), unbounded_channel());
         let pace = Arc::new(Pace::new(now));
+        let memory = Arc::new(Memory::new(budget));
         let work = WriterLoop {
+            memory: memory.clone(),
             file: file.clone(),
             health: health.clone(),
             pace: pace.clone(),
@@ -124,6 +142,7 @@ impl Writer {
             lanes: Lanes::default(),
         };
         let writer = Self {
+            memory,
             health,
             open: RwLock::new(Some(Open { file, queue: sender, thread: None })),
             thread: Mutex::default(),
@@ -200,6 +219,7 @@ impl Writer {
         let trouble = self.trouble();
         let Some(open) = &*self.open.read() else { return };
         self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
+        self.meters.set_memory(&self.memory);
         self.meters.set_journal_errors(open.file.journal_errors.load(Ordering::Relaxed));
         let file = open.file.path().display();
         match (self.has_warned.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
@@ -279,7 +299,9 @@ impl Writer {
         thread.iter().for_each(Thread::unpark);
         let thread = self.thread.lock().take();
         // A callback may drop the last handle of the store, and the writer's thread cannot wait for itself.
-        if let Some(thread) = thread.filter(|thread| thread.thread().id() != thread::current().id()) {
+        if let Some(thread) = thread.filter(|thread| thread.thread().id() != thread::current().id())
+            && !beside::is_helper()
+        {
             // The thread does not panic: panics of redb are caught, and callbacks do not panic.
             let _ = thread.join();
         }
@@ -294,6 +316,7 @@ impl Drop for Writer {
 
 /// The loop of the writer. It ends when no work can be queued any more, and the file is closed then.
 struct WriterLoop {
+    memory: Arc<Memory>,
     file: Arc<StoreFile>,
     health: Arc<Health>,
     pace: Arc<Pace>,
@@ -308,6 +331,9 @@ impl WriterLoop {
             self.drain();
             if self.queue.is_closed() {
                 self.lanes.end_pauses();
+            }
+            if self.memory.has_too_many_rows() {
+                self.lanes.hurry_snapshots();
             }
             self.lanes.read_ahead(|work| ReadAhead::start(&self.file, work));
             if let Some(batch) = self.lanes.take() {
@@ -345,6 +371,57 @@ impl WriterLoop {
         })
     }
 
+    /// Writes like [`write`](Self::write). While the checkpoints from position `first` on are written, later entries go to the journal.
+    fn write_long(&mut self, batch: &mut Batch, first: usize, meters: &Meters) -> Vec<Work> {
+        let file = self.file.clone();
+        let (Some(journal), None) = (file.synced_journal(), self.health.failed.get()) else { return self.write(batch) };
+        self.pace.begin(batch.bytes());
+        drop(batch.ahead.take());
+        let _writing = file.writing.lock();
+        // A checkpoint must not be ahead of the log in the file. This also empties the journal.
+        let earlier = file.write_with_backlog(journal, batch.queued[..first].iter().map(|queued| &queued.work), true);
+        let written = earlier.and_then(|follow_up| {
+            debug_assert!(follow_up.is_empty(), "only bulk work has follow-up work");
+            let checkpoints = batch.queued.split_off(first);
+            self.complete(std::mem::take(&mut batch.queued));
+            let work: Vec<_> = checkpoints.iter().map(|queued| &queued.work).collect();
+            let written =
+                beside::run(|| file.write_within_epoch(&work), &mut |cx| self.poll_frame(cx, journal, batch, meters));
+            batch.queued = checkpoints;
+            written
+        });
+        written.unwrap_or_else(|why| {
+            self.health.fail(why);
+            Vec::new()
+        })
+    }
+
+    /// Adds the queued entries to the journal during the transaction of a batch. Returns `false` if the queued work needs a
+    /// transaction itself, or if the store closes.
+    fn poll_frame(
+        &mut self,
+        cx: &mut Context<'_>,
+        journal: &SyncedJournal,
+        batch: &mut Batch,
+        meters: &Meters,
+    ) -> Poll<bool> {
+        self.drain();
+        let urgent = self.lanes.take_beside(batch);
+        if urgent.is_empty() {
+            let Some(next) = ready!(self.queue.poll_recv(cx)) else { return Poll::Ready(false) };
+            self.lanes.push(next);
+            return Poll::Ready(true);
+        }
+        let started = Instant::now();
+        if self.health.check().is_err() || !self.file.is_added(journal.add(urgent.iter().map(|queued| &queued.work))) {
+            self.lanes.put_back(urgent);
+            return Poll::Ready(false);
+        }
+        meters.synced(started.elapsed());
+        self.complete(urgent);
+        Poll::Ready(true)
+    }
+
     /// Syncs the file before it is closed. If this fails, the next start reads the journal.
     fn finish(&self) {
         if self.health.failed.get().is_none()
@@ -359,7 +436,11 @@ impl WriterLoop {
         self.pace.end();
         self.drain();
         self.lanes.written(&batch, took, follow_up);
-        for queued in batch.queued {
+        self.complete(batch.queued);
+    }
+
+    fn complete(&self, written: Vec<Queued>) {
+        for queued in written {
             if let Some(done) = queued.done {
                 done(self.health.check());
             }

@@ -2,6 +2,7 @@
 
 mod ahead;
 mod blackouts;
+mod budget;
 mod cold;
 mod erasure;
 mod failing;

@@ -15,7 +15,7 @@ use super::super::synced_journal::JournalFolder;
 use super::super::unsynced::LastRun;
 use super::identity;
 use crate::storage::suite::durable;
-use crate::storage::{DiskSettings, DiskStores, Stores};
+use crate::storage::{DiskSettings, DiskStores, MemoryBudget, Stores};
 
 /// The longest time that the disk waits for a test.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -57,6 +57,8 @@ struct State {
     syncs: u64,
     /// Whether syncs are held back.
     held: bool,
+    /// Whether the syncs of the journal pass all the same.
+    journal_passes: bool,
     /// The number of syncs that may complete although syncs are held back.
     allowed: u32,
     waiting: bool,
@@ -89,7 +91,7 @@ enum Write {
 
 impl FaultyDisk {
     pub(super) fn open(&self, folder: &Path) -> DiskStores {
-        DiskStores::start(folder, self.file(folder), &identity()).unwrap()
+        DiskStores::start(folder, self.file(folder), &identity(), MemoryBudget::default()).unwrap()
     }
 
     /// Opens a store at a level. From level 1 on, it has a journal.
@@ -121,6 +123,12 @@ impl FaultyDisk {
     pub(super) fn hold(&self, held: bool) {
         self.0.state.lock().held = held;
         self.0.changed.notify_all();
+    }
+
+    /// Holds back only the syncs of the store's file.
+    pub(super) fn hold_file(&self) {
+        self.0.state.lock().journal_passes = true;
+        self.hold(true);
     }
 
     /// Lets one held sync complete, and waits until it has.
@@ -288,7 +296,9 @@ impl StorageBackend for FaultyFile {
         state.waiting = true;
         self.0.changed.notify_all();
         // A failed test never releases the sync, so the wait has a timeout.
-        self.0.changed.wait_while_for(&mut state, |state| state.held && state.allowed == 0, TIMEOUT);
+        if !(state.journal_passes && self.1 == JOURNAL) {
+            self.0.changed.wait_while_for(&mut state, |state| state.held && state.allowed == 0, TIMEOUT);
+        }
         let state = &mut *state;
         state.waiting = false;
         state.allowed = state.allowed.saturating_sub(1);

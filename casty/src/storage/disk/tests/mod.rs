@@ -3,6 +3,7 @@
 mod damage;
 mod disk;
 mod faults;
+mod memory;
 mod moments;
 mod opening;
 mod reopening;

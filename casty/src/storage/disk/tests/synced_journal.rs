@@ -14,6 +14,7 @@ use super::super::synced_journal::SYNCED_JOURNAL_BYTES;
 use super::super::tables::read_log;
 use super::super::unsynced::MARK;
 use super::disk::FaultyDisk;
+use super::rows::{put, save, saved};
 use super::unsynced::{killed, open_with, stopped};
 use super::{GROUP, at, open};
 use crate::base::GroupId;
@@ -55,6 +56,40 @@ fn found_in(folder: &Path) -> (Vec<LogEntry>, Option<LogPosition>) {
 
 fn has_journal(folder: &Path) -> [bool; 2] {
     [JOURNAL, MARK].map(|name| folder.join(name).exists())
+}
+
+#[test]
+fn entries_become_durable_while_a_large_checkpoint_waits_for_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
+    let stores = disk.open_at(folder.path(), 1);
+    let log = stores.log(GROUP).unwrap();
+    let table = stores.state(GROUP).unwrap();
+    durable(|done| log.append(entries(1, 0..2), done)).unwrap();
+    put(&*table, 0..2_000, b"value");
+    disk.hold_file();
+    let (sender, is_saved) = std::sync::mpsc::channel();
+    save(&log, &*table, 1, Box::new(move |result| drop(sender.send(result))));
+    // The backlog has a transaction of its own, and each transaction has two phases.
+    disk.pass_one();
+    disk.pass_one();
+    let after_blackouts = |end, rows: &[usize]| {
+        for seed in 0..10 {
+            let log = disk.without_power(seed).open(folder.path()).log(GROUP).unwrap();
+            assert_eq!(log.read(0..u64::MAX, u64::MAX).unwrap(), entries(1, 0..end));
+            assert!(rows.contains(&saved(&log).len()));
+        }
+    };
+    for index in 2..4 {
+        disk.wait_until_held();
+        durable(|done| log.append(entries(1, index..index + 1), done)).unwrap();
+        assert!(is_saved.try_recv().is_err());
+        after_blackouts(index + 1, &[0, 2_000]);
+        disk.pass_one();
+    }
+    disk.hold(false);
+    is_saved.recv().unwrap().unwrap();
+    after_blackouts(4, &[2_000]);
 }
 
 #[test]

@@ -206,13 +206,16 @@ fn an_earlier_release_does_not_open_the_file_of_a_killed_node_after_a_rise() {
         folder.path(),
         &identity(),
         &DiskSettings { fsync: Fsync::Never, ..DiskSettings::default() },
+        Default::default(),
         1,
     );
     let stores = stores.unwrap();
     durable(|done| stores.rise(1, "0.2.0", done)).unwrap();
     save(&stores, "later");
     let refused =
-        DiskStores::open_at(killed(folder.path()).path(), &identity(), &DiskSettings::default(), 0).err().unwrap();
+        DiskStores::open_at(killed(folder.path()).path(), &identity(), &DiskSettings::default(), Default::default(), 0)
+            .err()
+            .unwrap();
     assert!(matches!(refused, StoreError::Later { level: 1, .. }), "{refused}");
 }
 

@@ -71,7 +71,16 @@ impl Task {
     ) -> Result<(), String> {
         let host = self.backups.core.host();
         let answer = match host.group(group) {
-            Some(open) => entries::between(open.log(), after, through, host.settings().snapshot_chunk_bytes as u64),
+            Some(open) => {
+                let bytes_max = host.settings().snapshot_chunk_bytes as u64;
+                let is_in_memory = open.log().is_in_memory(after.map_or(0, |after| after.index));
+                let read = move || entries::between(open.log(), after, through, bytes_max);
+                if is_in_memory {
+                    read()
+                } else {
+                    tokio::task::spawn_blocking(read).await.unwrap_or_else(|ended| Err(ended.into()))
+                }
+            }
             None => Ok(Answer::Lacks(Lack::Purged)),
         };
         self.answer(answer.map_err(|error| format!("cannot read group {group}: {error}"))?).await;
