@@ -53,7 +53,7 @@ const WRITE: Row = Row {
 };
 const ELEMENT: Row = Row {
     name: "instructions of one changed element of 64 KB",
-    known: Some(900_000.0),
+    known: Some(552_500.0),
     load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
     calls: 60,
     slowed: 200,
@@ -61,26 +61,26 @@ const ELEMENT: Row = Row {
 };
 const KEYED: Row = Row {
     name: "instructions of a write with a key",
-    known: Some(75_700.0),
+    known: Some(58_900.0),
     load: Load { call: Call::Keyed, ..WRITES },
     ..WRITE
 };
 const POST: Row = Row {
     name: "instructions of a write and its post",
-    known: Some(136_900.0),
+    known: Some(109_800.0),
     load: Load { call: Call::Post, ..WRITES },
     ..WRITE
 };
 const FLOW: Row = Row {
     name: "instructions of a flow's first calls",
-    known: Some(370_000.0),
+    known: Some(293_500.0),
     load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
     calls: 256 * flows::CALLS,
     ..WRITE
 };
 const LOOK_UP: Row = Row {
     name: "instructions of a look-up among 10,000",
-    known: Some(180_000.0),
+    known: Some(102_900.0),
     load: Load { call: Call::LookUp, entities: 10_000, nodes: 1, ..WRITES },
     calls: 2_000,
     ..WRITE
@@ -121,14 +121,14 @@ const ROWS: [Row; 34] = [
     POST,
     Row {
         name: "instructions of a write and its reminder",
-        known: Some(136_100.0),
+        known: Some(116_700.0),
         load: Load { call: Call::Remind, ..WRITES },
         ..WRITE
     },
     FLOW,
     Row {
         name: "instructions of a flow's 200th call",
-        known: Some(780_000.0),
+        known: Some(739_000.0),
         load: Load { call: Call::Flow(196), entities: 256, ..WRITES },
         calls: 256 * flows::CALLS,
         ..WRITE
@@ -230,22 +230,22 @@ const ROWS: [Row; 34] = [
         load: Load { call: Call::Delivered { has_json: true }, ..WRITES },
         ..WRITE
     },
-    Row { name: "instructions of a changed element, 3 groups", known: None, groups: Some(3), ..ELEMENT },
-    Row { name: "instructions of a write with a key, 3 groups", known: None, groups: Some(3), ..KEYED },
-    Row { name: "instructions of a write and its post, 3 groups", known: None, groups: Some(3), ..POST },
-    Row { name: "instructions of a flow's first calls, 3 groups", known: None, groups: Some(3), ..FLOW },
-    Row { name: "instructions of a look-up, 3 groups", known: None, groups: Some(3), ..LOOK_UP },
-    Row { name: "instructions of a look-up, 12 groups", known: None, groups: Some(12), ..LOOK_UP },
+    Row { name: "instructions of a changed element, 3 groups", known: Some(568_800.0), groups: Some(3), ..ELEMENT },
+    Row { name: "instructions of a write with a key, 3 groups", known: Some(64_500.0), groups: Some(3), ..KEYED },
+    Row { name: "instructions of a write and its post, 3 groups", known: Some(118_000.0), groups: Some(3), ..POST },
+    Row { name: "instructions of a flow's first calls, 3 groups", known: Some(354_400.0), groups: Some(3), ..FLOW },
+    Row { name: "instructions of a look-up, 3 groups", known: Some(151_800.0), groups: Some(3), ..LOOK_UP },
+    Row { name: "instructions of a look-up, 12 groups", known: Some(374_800.0), groups: Some(12), ..LOOK_UP },
     Row {
         name: "instructions of a look-up on 3 nodes",
-        known: None,
+        known: Some(102_900.0),
         groups: Some(1),
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
     },
     Row {
         name: "instructions of a look-up on 3 nodes, 12 groups",
-        known: None,
+        known: Some(420_800.0),
         groups: Some(12),
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
