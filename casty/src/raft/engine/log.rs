@@ -12,7 +12,7 @@ use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, Membership, OptionalSend};
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
@@ -31,6 +31,9 @@ const APPEND_BYTES_MAX: u64 = 1 << 20;
 
 /// How long the core waits for the store although its group is closed.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
+
+/// How often a group that waits for memory checks whether the disk has filled.
+pub(super) const SPACE_PERIOD: Duration = Duration::from_millis(100);
 
 /// The room for the entries of all groups that wait for a slow store. Without room, the core of a group waits.
 #[derive(Clone)]
@@ -64,6 +67,17 @@ impl LogAdapter {
     /// Returns the place for the handle to the core that uses this log.
     pub(super) fn core(&self) -> Arc<OnceLock<Core>> {
         self.core.clone()
+    }
+
+    /// Waits for room for some entries. On a full disk they need none: it takes no further commands, and reads need the core.
+    async fn room_for(&self, bytes: u32) -> io::Result<Option<OwnedSemaphorePermit>> {
+        let mut room = pin!(self.unflushed.room.clone().acquire_many_owned(bytes));
+        while !self.store.has_no_space() {
+            if let Ok(permit) = timeout(SPACE_PERIOD, &mut room).await {
+                return permit.map(Some).map_err(io::Error::other);
+            }
+        }
+        Ok(None)
     }
 
     /// Reads entries that the store has only on its disk.
@@ -197,11 +211,8 @@ impl RaftLogStorage<TypeConfig> for LogAdapter {
         let entries = entries.into_iter().map(stored_entry).collect::<io::Result<Vec<_>>>()?;
         let bytes = entries.iter().map(LogEntry::bytes).sum::<u64>().min(u64::from(self.unflushed.bytes_max)) as u32;
         let permit = match self.unflushed.room.clone().try_acquire_many_owned(bytes) {
-            Ok(permit) => permit,
-            Err(_) => {
-                let space = self.unflushed.room.clone().acquire_many_owned(bytes);
-                self.wait(async { space.await.map_err(io::Error::other) }).await?
-            }
+            Ok(permit) => Some(permit),
+            Err(_) => Box::pin(self.wait(self.room_for(bytes))).await?,
         };
         self.store.append(
             entries,

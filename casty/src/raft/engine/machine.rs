@@ -11,8 +11,9 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
+use super::log::SPACE_PERIOD;
 use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
 use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
@@ -167,9 +168,10 @@ impl MachineAdapter {
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many
     /// changes are waiting for it: then it first waits until that save is done. If the node is out of memory, it waits for the new save too.
     async fn checkpoint(&mut self, store: &dyn SnapshotStore, state: &State) -> io::Result<()> {
+        self.wait_for_memory(store).await?;
         if let Some(saving) = self.saving.take() {
             let has_room = state.machine.unsaved_bytes() < self.checkpoint_bytes * UNSAVED_CHECKPOINTS_MAX;
-            if saving.is_empty() && has_room && !store.is_out_of_memory() {
+            if saving.is_empty() && has_room {
                 self.saving = Some(saving);
                 return Ok(());
             }
@@ -177,10 +179,18 @@ impl MachineAdapter {
         }
         self.saving = state.begin_save(store).map_err(io::Error::other)?;
         self.applied_bytes = 0;
-        if store.is_out_of_memory()
-            && let Some(saving) = self.saving.take()
+        self.wait_for_memory(store).await
+    }
+
+    /// Waits for the running save as long as the store wants that. It no longer does when its disk fills, because reads must continue.
+    async fn wait_for_memory(&mut self, store: &dyn SnapshotStore) -> io::Result<()> {
+        while let Some(saving) = &mut self.saving
+            && store.is_out_of_memory()
         {
-            saved::done(saving).await?;
+            if let Ok(saved) = timeout(SPACE_PERIOD, saved::done(saving)).await {
+                self.saving = None;
+                return saved;
+            }
         }
         Ok(())
     }

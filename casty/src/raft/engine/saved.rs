@@ -21,7 +21,7 @@ pub(super) fn begin(store: &dyn SnapshotStore, meta: &SnapshotMeta, snapshot: Ma
 }
 
 /// Waits until the snapshot is durable.
-pub(super) async fn done(saving: Saving) -> io::Result<()> {
+pub(super) async fn done(saving: impl Future<Output = <Saving as Future>::Output>) -> io::Result<()> {
     saving.await.map_err(|_| io::Error::other("the store dropped the snapshot without saving it"))?
 }
 

@@ -18,6 +18,21 @@ use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, spawn_boxed_on};
 use crate::raft::LeaderId;
 
+impl OpenGroup {
+    /// Returns the next committed entry, if the machine is so far behind that the entry has left the memory.
+    fn evicted_before_its_turn(&self) -> Option<u64> {
+        // The machine of a full disk may wait without end, and an election needs this log.
+        if self.log.is_in_memory(0) || self.log.is_full() {
+            return None;
+        }
+        let metrics = self.core.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let next = metrics.last_applied?.index + 1;
+        let last = metrics.local_committed?.index.min(metrics.last_log?.index);
+        (next <= last && !self.log.is_in_memory(next)).then_some(next)
+    }
+}
+
 impl Mesh {
     pub(super) fn serve(self: &Arc<Self>, from: NodeKey, Envelope { group, frame }: Envelope) {
         match frame {
@@ -116,6 +131,15 @@ impl Mesh {
         let mut replies = Box::pin(core.raft.stream_append(poll_fn(move |cx| appends.poll_recv(cx))));
         let mut number = 0;
         while let Some(Some(Ok(result))) = core.unless_closed(replies.next()).await {
+            // The library reads all committed entries at once. So the leader waits, or a slow machine would exceed the memory budget.
+            while let Some(index) = open_group.evicted_before_its_turn()
+                && self.peer(from).lock().served.contains_key(&session)
+            {
+                let applied = timeout(self.settings.heartbeat, core.applies(|applied| applied.index >= index));
+                if Box::pin(applied).await == Ok(false) {
+                    break;
+                }
+            }
             if !self.send(from, group, Frame::Appended { session, number, result }) {
                 break;
             }

@@ -4,11 +4,13 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::cluster::{Cluster, GROUP, command, host, soon};
 use super::recorder::Recorder;
@@ -159,12 +161,21 @@ struct HeldLog {
     snapshots: Arc<HeldSnapshots>,
 }
 
-struct HeldSnapshots(mpsc::UnboundedSender<(StoredSnapshot, Flushed)>);
+struct HeldSnapshots {
+    saved: mpsc::UnboundedSender<(StoredSnapshot, Flushed)>,
+    lacks_memory: AtomicBool,
+}
 
 impl HeldLog {
     fn new() -> (Arc<Self>, mpsc::UnboundedReceiver<(StoredSnapshot, Flushed)>) {
         let (saved, saves) = mpsc::unbounded_channel();
-        (Arc::new(Self { log: MemoryLog::new(), snapshots: Arc::new(HeldSnapshots(saved)) }), saves)
+        (
+            Arc::new(Self {
+                log: MemoryLog::new(),
+                snapshots: Arc::new(HeldSnapshots { saved, lacks_memory: false.into() }),
+            }),
+            saves,
+        )
     }
 }
 
@@ -174,7 +185,15 @@ impl SnapshotStore for HeldSnapshots {
     }
 
     fn save(&self, snapshot: StoredSnapshot, _: Option<FrozenRows>, done: Flushed) -> io::Result<()> {
-        self.0.send((snapshot, done)).map_err(|_| io::Error::other("the test has ended"))
+        self.saved.send((snapshot, done)).map_err(|_| io::Error::other("the test has ended"))
+    }
+
+    fn wants_save(&self, _: u64) -> bool {
+        self.is_out_of_memory()
+    }
+
+    fn is_out_of_memory(&self) -> bool {
+        self.lacks_memory.load(Ordering::Relaxed)
     }
 }
 
@@ -189,6 +208,10 @@ impl LogStore for HeldLog {
 
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<LogEntry>> {
         self.log.read(range, bytes_max)
+    }
+
+    fn is_in_memory(&self, _: u64) -> bool {
+        !self.snapshots.is_out_of_memory()
     }
 
     fn truncate_after(&self, index: Option<u64>) -> io::Result<()> {
@@ -264,5 +287,40 @@ async fn a_group_whose_snapshot_cannot_be_saved_stops_with_the_reason() {
     let why = cluster.nodes[0].group.failure().unwrap().to_string();
     assert!(why.contains("the disk is full"), "{why}");
     assert_eq!(log.bounds().unwrap().purged, None);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_waits_for_its_save_only_as_long_as_the_store_wants_that() {
+    let (log, _saves) = HeldLog::new();
+    let cluster = Cluster::on(vec![log.clone()], RaftSettings::default(), |_, _| {}).await;
+    cluster.leader().await;
+    cluster.write(0, 0..1).await;
+    log.snapshots.lacks_memory.store(true, Ordering::Relaxed);
+    cluster.write(0, 1..2).await;
+    assert!(timeout(Duration::from_secs(1), cluster.write(0, 2..3)).await.is_err());
+    log.snapshots.lacks_memory.store(false, Ordering::Relaxed);
+    cluster.nodes[0].record.reached(3).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_machine_waits_for_memory_stops_taking_entries() {
+    let (log, _saves) = HeldLog::new();
+    let logs: Vec<Arc<dyn LogStore>> = vec![Arc::new(MemoryLog::new()), Arc::new(MemoryLog::new()), log.clone()];
+    let cluster = Cluster::on(logs, RaftSettings::default(), |_, _| {}).await;
+    cluster.isolate(2);
+    let (leader, _) = cluster.leader_among(&[0, 1]).await;
+    cluster.rejoin(2);
+    cluster.write(leader, 0..1).await;
+    cluster.nodes[2].record.reached(1).await;
+    log.snapshots.lacks_memory.store(true, Ordering::Relaxed);
+    for number in 1..400 {
+        cluster.write(leader, number..number + 1).await;
+    }
+    let last = log.bounds().unwrap().last.unwrap().index;
+    assert!(last < 200, "it has taken {last} entries");
+    log.snapshots.lacks_memory.store(false, Ordering::Relaxed);
+    cluster.nodes[2].record.reached(400).await;
     cluster.shutdown().await;
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
 
+use super::free_space::Space;
 use super::point_in_time::MomentReader;
 use super::state::{DiskState, DiskTable, Unsaved};
 use super::tables;
@@ -99,7 +100,8 @@ impl SnapshotStore for DiskSnapshots {
     }
 
     fn is_out_of_memory(&self) -> bool {
-        self.writer.memory.has_too_many_rows()
+        // A save may wait for space without end. The node takes no new writes meanwhile.
+        self.writer.memory.has_too_many_rows() && self.writer.space() == Space::Enough
     }
 }
 
