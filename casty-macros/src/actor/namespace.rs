@@ -142,7 +142,7 @@ pub(super) fn definition(actor: &Ident, block: &ItemImpl) -> Ident {
         // Its process sees each version of a block, so it has no positions.
         return format_ident!("__{module}_{:x}", hash(block.to_token_stream().to_string()));
     }
-    let file = proc_macro::is_available().then(|| actor.span().unwrap().file()).unwrap_or_default();
+    let file = if proc_macro::is_available() { actor.span().unwrap().file() } else { String::new() };
     // Errors show the name, so it must not depend on the folder of the package.
     let file: Vec<_> = file.rsplit(['/', '\\']).take(3).collect();
     let place = hash((std::env::var("CARGO_PKG_NAME").ok(), file, module.to_string()));
