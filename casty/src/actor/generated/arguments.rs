@@ -51,7 +51,7 @@ impl<L: List> Arguments<L> {
     }
 }
 
-/// The fallback for [`Arguments`], in a program that a [check](super::checks) refuses.
+/// The fallback for [`Arguments`], in a program that a check refuses.
 pub trait NotArguments<L> {
     /// Never runs.
     fn casty_write<S, V, R>(_: S, _: &str, _: Names, _: V) -> R {

@@ -38,7 +38,7 @@ impl<A: Handles<M, Reply: WireReply>, M: WireMessage> WireProbe<A, M> {
     }
 }
 
-/// The fallback for [`WireProbe`], in a program that a [check](super::checks) refuses.
+/// The fallback for [`WireProbe`], in a program that a check refuses.
 pub trait NotWire {
     /// The compiler does not evaluate this after a failed check. Without one, it stops the build.
     const MESSAGE: MessageOf = unreachable!();
