@@ -3,9 +3,11 @@
 #![cfg(test)]
 
 mod cell;
+mod guide;
 mod http;
 mod limits;
 mod logs;
+mod markdown;
 mod node;
 mod pages;
 
@@ -175,6 +177,10 @@ fn ranks() -> BTreeMap<&'static str, usize> {
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../casty/src").canonicalize().unwrap()
+}
+
+fn repository() -> PathBuf {
+    root().join("../..").canonicalize().unwrap()
 }
 
 /// Every source file of casty, with the top-level module it belongs to.

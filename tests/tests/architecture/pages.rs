@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{root, sources_with_http};
+use super::markdown::{Part, anchors, is_hidden, is_rust, is_rustdoc_link, links, parts, without_code_blocks};
+use super::{repository, sources_with_http};
 
 #[test]
 fn pages_name_settings_and_errors_that_exist() {
@@ -62,29 +63,79 @@ fn pages_name_files_that_exist() {
 
 #[test]
 fn links_lead_to_files_and_headings_that_exist() {
-    let anchor = |heading: &str| {
-        let kept = heading.trim().chars().filter(|char| char.is_alphanumeric() || " -_".contains(*char));
-        kept.collect::<String>().to_lowercase().replace(' ', "-")
-    };
     let mut broken = Vec::new();
-    // A link to a page, such as `casty/README.md`, has the links of its target.
-    for page in markdown().filter(|page| !page.is_symlink()) {
-        let text = without_code_blocks(&fs::read_to_string(&page).unwrap());
-        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        // The others are links of rustdoc, or lead to other sites.
-        for link in links.filter(|link| !link.contains([':', '@'])) {
-            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-            let target = if file.is_empty() { page.clone() } else { page.parent().unwrap().join(file) };
-            let has_heading = || {
-                let text = without_code_blocks(&fs::read_to_string(&target).unwrap());
-                text.lines().any(|line| line.starts_with('#') && anchor(line.trim_start_matches('#')) == heading)
-            };
-            if !target.exists() || !(heading.is_empty() || has_heading()) {
-                broken.push(format!("{}: {link}", page.display()));
+    for page in browsed() {
+        for link in links(&fs::read_to_string(&page).unwrap()) {
+            if let Err(why) = follow(&page, &link) {
+                broken.push(format!("{}: {link} {why}", page.display()));
             }
         }
     }
     assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn the_readme_leads_to_every_page_of_the_manual() {
+    let mut reached = BTreeSet::new();
+    let mut next = vec![repository().join("README.md")];
+    while let Some(page) = next.pop() {
+        if page.extension().is_some_and(|extension| extension == "md") && reached.insert(page.clone()) {
+            let links = links(&fs::read_to_string(&page).unwrap());
+            next.extend(links.iter().filter_map(|link| follow(&page, link).ok().flatten()));
+        }
+    }
+    let manual = browsed().filter(|page| page.starts_with(repository().join("docs")));
+    let missed: Vec<_> = manual.filter(|page| !reached.contains(page)).collect();
+    assert!(missed.is_empty(), "no chain of links leads from the README to {missed:#?}");
+}
+
+#[test]
+fn pages_show_no_scaffolding() {
+    let mut shown = Vec::new();
+    for page in browsed() {
+        for part in parts(&fs::read_to_string(&page).unwrap()) {
+            if let Part::Code { info, code } = part
+                && is_rust(&info)
+                && let Some(line) = code.lines().find(|line| is_hidden(line))
+            {
+                shown.push(format!("{}: {line}", page.display()));
+            }
+        }
+    }
+    assert!(shown.is_empty(), "only rustdoc hides these lines: {shown:#?}");
+}
+
+/// Returns the file that a browser of the repository opens for a link, or `None` for another site.
+fn follow(page: &Path, link: &str) -> Result<Option<PathBuf>, &'static str> {
+    if is_rustdoc_link(link) {
+        return Err("works only in rustdoc");
+    }
+    if link.contains("://") {
+        return Ok(None);
+    }
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { page.to_owned() } else { page.parent().unwrap().join(file) };
+    if target.is_symlink() {
+        return Err("is a symbolic link, of which a browser shows only the path");
+    }
+    let target = target.canonicalize().map_err(|_| "does not exist")?;
+    if is_source_of_the_guide(&target) {
+        return Err("is written for rustdoc; link to docs/guide");
+    }
+    if !anchor.is_empty() && !anchors(&fs::read_to_string(&target).unwrap()).contains(anchor) {
+        return Err("names no heading");
+    }
+    Ok(Some(target))
+}
+
+/// Returns the pages that people read in a browser of the repository.
+fn browsed() -> impl Iterator<Item = PathBuf> {
+    // A link to a page, such as `casty/README.md`, has the links of its target.
+    markdown().filter(|page| !page.is_symlink() && !is_source_of_the_guide(page))
+}
+
+fn is_source_of_the_guide(page: &Path) -> bool {
+    page.parent().is_some_and(|folder| folder.ends_with("casty/src/docs"))
 }
 
 /// Returns all pages of the repository.
@@ -92,17 +143,8 @@ fn markdown() -> impl Iterator<Item = PathBuf> {
     files(&repository()).into_iter().filter(|file| file.ends_with(".md")).map(|file| repository().join(file))
 }
 
-fn repository() -> PathBuf {
-    root().join("../..").canonicalize().unwrap()
-}
-
 fn all_sources() -> String {
     sources_with_http().into_iter().map(|(path, _)| fs::read_to_string(path).unwrap()).collect()
-}
-
-/// Code blocks contain backticks in threes, which would swap what is quoted and what is not.
-fn without_code_blocks(page: &str) -> String {
-    page.split("```").step_by(2).collect()
 }
 
 /// All files of the repository that hold code, relative to it.
