@@ -1,4 +1,4 @@
-//! An actor with reads, writes and a typed error: `cargo run --example 02_account`.
+//! An entity on one node, with reads, writes and a typed error: `cargo run --example 02_account`.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
 use casty::prelude::*;
@@ -24,13 +24,20 @@ struct Overdrawn {
     amount: u64,
 }
 
+/// An entity is an actor with an id and stored state.
+#[persistent]
 struct Account {
     balance: u64,
 }
 
 #[actor]
 impl Account {
-    /// A `&mut self` handler is a write. It returns the reply.
+    /// The first message to an id creates its account.
+    fn new(_id: EntityId) -> Self {
+        Self { balance: 0 }
+    }
+
+    /// A `&mut self` handler is a write. The caller gets the reply after the change is stored.
     #[handler]
     fn deposit(&mut self, deposit: Deposit) -> u64 {
         self.balance += deposit.amount;
@@ -57,8 +64,11 @@ impl Account {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
-    let system = ActorSystem::new("bank");
-    let alice = system.spawn(Account { balance: 0 }).named("alice").await?;
+    // A cluster of one node. Without a `data_dir`, it stores the state in memory.
+    let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await?;
+    node.ready().await?;
+    let accounts = node.entities::<Account>("account").start().await?;
+    let alice = accounts.entity("alice");
 
     alice.send(Deposit { amount: 70 }).await?;
     println!("after a deposit: {}", alice.deposit(Deposit { amount: 30 }).await?);
@@ -68,6 +78,6 @@ async fn main() -> Result<(), BoxError> {
         other => println!("unexpected: {other:?}"),
     }
     println!("in the end: {}", alice.balance(GetBalance).await?);
-    system.shutdown().await;
+    node.shutdown().await;
     Ok(())
 }
