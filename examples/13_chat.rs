@@ -61,40 +61,16 @@ impl Member {
         self.heard.push(format!("{}: {}", line.from, line.text));
     }
 
-    /// Returns the lines, if there are as many as the caller expects.
+    /// Returns the lines that the member has received.
     #[message]
     fn transcript(&self) -> Vec<String> {
         self.heard.iter().map(|line| format!("  {} hears {line}", self.name)).collect()
     }
 }
 
-/// Returns the reference to the room. It is an entity, so every node can call it.
-#[persistent]
-struct Porter {
-    room: Option<ActorRef<Room>>,
-}
-
-#[actor]
-impl Porter {
-    fn new(_id: EntityId) -> Self {
-        Self { room: None }
-    }
-
-    #[message]
-    fn open(&mut self, room: ActorRef<Room>) {
-        self.room = Some(room);
-    }
-
-    #[message]
-    fn find(&self) -> Option<ActorRef<Room>> {
-        self.room.clone()
-    }
-}
-
 /// Joins the room from a node that knows only its name.
 async fn join(node: &Node, name: &str) -> Result<(ActorRef<Room>, ActorRef<Member>), BoxError> {
-    let porters = node.entities::<Porter>("porter").start().await?;
-    let room = porters.entity("general").find().await?.ok_or("the room is not open")?;
+    let room: ActorRef<Room> = node.lookup("general").await?;
     let member = node.spawn(Member { name: name.to_owned(), heard: Vec::new() }).await?;
     room.join(name.to_owned(), member.clone()).await?;
     Ok((room, member))
@@ -124,10 +100,8 @@ async fn main() -> Result<(), BoxError> {
         node.ready().await?;
     }
 
-    // The room runs on the first node. It does not stop when no reference is left, because other nodes know it.
-    let room = nodes[0].spawn(Room::default()).await?;
-    let porters = nodes[0].entities::<Porter>("porter").start().await?;
-    porters.entity("general").open(room).await?;
+    // The room runs on the first node. The other nodes find it by its name.
+    let _room = nodes[0].spawn(Room::default()).named("general").await?;
 
     let (from_ann, ann) = join(&nodes[1], "Ann").await?;
     let (from_bob, bob) = join(&nodes[2], "Bob").await?;

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use casty::Topic;
 use casty::machine::{Replicated, StateMachine};
 use casty::prelude::*;
+use casty::{Topic, TopicStream};
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
@@ -139,34 +139,14 @@ impl KeyValue {
     }
 }
 
-/// Records the changes in the order in which the replica of its node applies them.
-#[derive(Default)]
-struct Watcher {
-    seen: Vec<String>,
-}
-
-#[actor(local)]
-impl Watcher {
-    #[handler]
-    fn note(&mut self, change: Change) {
-        self.seen.push(format!("{}={}", change.key, change.value.unwrap_or_default()));
+/// Returns the changes up to this one, in the order in which the replica has applied them.
+async fn seen(watcher: &mut TopicStream<Change>, last: &str) -> Result<Vec<String>, BoxError> {
+    let mut seen = Vec::new();
+    while seen.last().is_none_or(|change| change != last) {
+        let change = watcher.next().await.ok_or("the topic has ended")?;
+        seen.push(format!("{}={}", change.key, change.value.unwrap_or_default()));
     }
-
-    #[message]
-    fn seen(&self) -> Vec<String> {
-        self.seen.clone()
-    }
-}
-
-/// Waits until the watcher has seen this change, and returns all changes.
-async fn seen(watcher: &ActorRef<Watcher>, last: &str) -> Result<Vec<String>, BoxError> {
-    loop {
-        let seen = watcher.seen().await?;
-        if seen.iter().any(|change| change == last) {
-            return Ok(seen);
-        }
-        tokio::task::yield_now().await;
-    }
+    Ok(seen)
 }
 
 #[tokio::main]
@@ -184,12 +164,7 @@ async fn main() -> Result<(), BoxError> {
 
     // Every node has a replica. The store starts when a majority of the nodes has started it.
     let mut stores = try_join_all(nodes.iter().map(KeyValue::start)).await?;
-    let mut watchers = Vec::new();
-    for (node, store) in nodes.iter().zip(&stores) {
-        let watcher = node.spawn(Watcher::default()).await?;
-        assert!(store.changes.subscribe(&watcher));
-        watchers.push(watcher);
-    }
+    let mut watchers: Vec<_> = stores.iter().map(|store| store.changes.stream(100)).collect();
 
     assert_eq!(stores[0].set("colour", "red").await?, None);
     assert_eq!(stores[1].get("colour").await?.as_deref(), Some("red"));
@@ -210,7 +185,8 @@ async fn main() -> Result<(), BoxError> {
     }
     println!("{} leads the store now; visits: 20", stores[0].copy.leader_id().ok_or("nobody leads the store")?);
 
-    let (first, second) = (seen(&watchers[0], "visits=20").await?, seen(&watchers[1], "visits=20").await?);
+    let first = seen(&mut watchers[0], "visits=20").await?;
+    let second = seen(&mut watchers[1], "visits=20").await?;
     assert_eq!(first, second, "every copy tells the same, in the same order");
     assert_eq!(first[..4], ["colour=red", "colour=blue", "colour=", "visits=1"]);
     println!("the watchers of both nodes saw {} changes: {} ...", first.len(), first[..4].join(", "));

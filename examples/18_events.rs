@@ -10,10 +10,10 @@ enum LedgerEvent {
     Booked { text: String, cents: i64 },
 }
 
-/// A ledger, which keeps all its lines. After every thousand events, a snapshot of all fields replaces them.
+/// After every thousand events, a snapshot of all fields replaces them. So events are no history: see `17_map_and_index` for one.
 #[persistent(events = LedgerEvent, snapshot_every = 1000)]
 struct Ledger {
-    lines: Vec<String>,
+    last_text: Option<String>,
     cents: i64,
 }
 
@@ -21,7 +21,7 @@ impl EventSourced for Ledger {
     /// The only function that changes the state. It runs again when the ledger is loaded, on this node or another.
     fn apply(&mut self, event: LedgerEvent) {
         let LedgerEvent::Booked { text, cents } = event;
-        self.lines.push(text);
+        self.last_text = Some(text);
         self.cents += cents;
     }
 }
@@ -29,7 +29,7 @@ impl EventSourced for Ledger {
 #[actor]
 impl Ledger {
     fn new(_id: EntityId) -> Self {
-        Self { lines: Vec::new(), cents: 0 }
+        Self { last_text: None, cents: 0 }
     }
 
     /// Checks the amount, then emits an event. The reply leaves after a majority has stored the event.
@@ -44,7 +44,7 @@ impl Ledger {
 
     #[message]
     fn last(&self) -> Option<String> {
-        self.lines.last().cloned()
+        self.last_text.clone()
     }
 }
 
