@@ -80,7 +80,9 @@ fn values_are_read_from_the_page_and_from_the_source() {
         ["A_MAX", "crate::a::B", "c", "8 - 4 - 2"].map(value),
         [Some(1_046_528), Some(60_000), Some(7), Some(2)]
     );
-    assert_eq!(["1,022 KiB", "1 min", "7"].map(written), [Some(1_046_528), Some(60_000), Some(7)]);
+    assert_eq!(["1,022 KiB", "1 min", "7", "1/8"].map(written), [Some(1_046_528), Some(60_000), Some(7), Some(8)]);
+    assert!(check(&constants, "| Half | 511 KiB | It waits. | A_MAX in a.rs / 2 |").is_ok());
+    assert!(check(&constants, "| Half | 1,022 KiB | It waits. | A_MAX / 2 |").is_err());
 }
 
 /// Returns both pages. The comments with the constants of the first become a column, as in the second.
@@ -92,13 +94,18 @@ fn pages() -> String {
 /// Compares a row of the page with its constant.
 fn check<'a>(constants: &'a [Constant], row: &str) -> Result<&'a Constant, String> {
     let cells: Vec<_> = row.split('|').map(str::trim).collect();
-    let [_, limit, value, _setting, _effect, constant, _] = cells[..] else {
-        return Err(format!("not five cells: {row}"));
+    let [_, limit, value, .., source, _] = cells[..] else {
+        return Err(format!("too few cells: {row}"));
     };
-    let found = find(constants, &constant.replace('`', ""))?;
-    match written(value).filter(|value| evaluate(constants, &found.file, &found.value) == Some(*value)) {
+    // A row shows the figure that a program meets, which may be computed from its constant: `A_MAX / 2`.
+    let source = source.replace('`', "");
+    let operator = [" * ", " / ", " + "].into_iter().filter_map(|operator| source.find(operator)).min();
+    let (name, computation) = source.split_at(operator.unwrap_or(source.len()));
+    let found = find(constants, name)?;
+    let expected = evaluate(constants, &found.file, &format!("({}){computation}", found.value));
+    match written(value).filter(|value| expected == Some(*value)) {
         Some(_) => Ok(found),
-        None => Err(format!("{limit}: the page says {value}, and `{}` is {}", found.name, found.value)),
+        None => Err(format!("{limit}: the page says {value}, and `{source}` is {expected:?}")),
     }
 }
 
@@ -141,16 +148,19 @@ fn find<'a>(constants: &'a [Constant], text: &str) -> Result<&'a Constant, Strin
     }
 }
 
-/// Reads a value of the page. Times are in milliseconds.
+/// Reads a value of the page. Times are in milliseconds, and a share such as `1/8` is its divisor.
 fn written(text: &str) -> Option<u64> {
+    let text = text.strip_prefix("1/").unwrap_or(text);
     let (number, unit) = text.split_once(' ').unwrap_or((text, ""));
     let factor = match unit {
         "" | "bytes" | "ms" => 1,
         "KiB" => 1 << 10,
         "MiB" => 1 << 20,
+        "GiB" => 1 << 30,
         "s" => 1_000,
         "min" => 60_000,
-        "days" => 86_400_000,
+        "hour" | "hours" => 3_600_000,
+        "day" | "days" => 86_400_000,
         _ => return None,
     };
     Some(number.replace(',', "").parse::<u64>().ok()? * factor)
