@@ -82,7 +82,7 @@ export function nodes(report) {
           <div class="row foot" role="row">
             <div role="rowheader">Replicas to spare</div>
             <div role="cell" class="replicas"><div class="cells">${report.groups.map((group) => spare(group, stopped))}</div></div>
-            <div role="cell" class="rest">${stopped.length ? 'The marked groups would stop.' : 'Select an answer to see its reason.'}</div>
+            <div role="cell" class="rest">${stopped.length ? 'The marked groups would stop.' : 'Select Yes or No to see why.'}</div>
           </div>`
             : nothing
         }
