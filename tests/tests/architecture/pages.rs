@@ -105,6 +105,24 @@ fn pages_show_no_scaffolding() {
     assert!(shown.is_empty(), "only rustdoc hides these lines: {shown:#?}");
 }
 
+#[test]
+fn only_the_page_about_upgrades_explains_levels_and_the_older_form_of_flows() {
+    let docs = repository().join("docs");
+    let mut wrong = Vec::new();
+    for page in browsed().filter(|page| page.starts_with(&docs)) {
+        if page.ends_with("upgrading.md") || page.starts_with(docs.join("internals")) {
+            continue;
+        }
+        // The blocks of a runbook show what the command prints.
+        let text = without_code_blocks(&fs::read_to_string(&page).unwrap()).to_lowercase().replace('\n', " ");
+        let has_level = text.split("level ").skip(1).any(|rest| rest.starts_with(|next: char| next.is_ascii_digit()));
+        if has_level || text.contains("message(flow") {
+            wrong.push(page);
+        }
+    }
+    assert!(wrong.is_empty(), "move these sentences to docs/upgrading.md: {wrong:#?}");
+}
+
 /// Returns the file that a browser of the repository opens for a link, or `None` for another site.
 fn follow(page: &Path, link: &str) -> Result<Option<PathBuf>, &'static str> {
     if is_rustdoc_link(link) {
