@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use super::markdown::{Part, is_hidden, is_rust, is_rustdoc_link, parts};
-use super::repository;
+use super::markdown::{Part, anchors, is_hidden, is_rust, is_rustdoc_link, parts};
+use super::{repository, sources_with_http};
 
 #[test]
 fn the_guide_is_rendered_from_its_source() {
@@ -38,6 +38,23 @@ fn the_guide_is_rendered_from_its_source() {
         "{stale:?} in docs/guide differ from casty/src/docs. Edit only the source, and then run \
          `CASTY_GUIDE=write cargo test --workspace --test architecture guide`"
     );
+}
+
+/// rustdoc checks the path of a link, but not its anchor.
+#[test]
+fn links_from_items_lead_to_headings_of_the_guide() {
+    let mut broken = Vec::new();
+    for (file, _) in sources_with_http() {
+        for rest in fs::read_to_string(&file).unwrap().split("guide::").skip(1) {
+            let link = rest.split([')', ']', '\n']).next().unwrap();
+            let Some((page, anchor)) = link.split_once('#') else { continue };
+            let page = fs::read_to_string(repository().join(format!("casty/src/docs/{page}.md"))).unwrap();
+            if !anchors(&page).contains(anchor) {
+                broken.push(format!("{}: guide::{link}", file.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
 }
 
 #[test]
