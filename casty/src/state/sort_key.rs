@@ -25,6 +25,7 @@ use crate::base::{Direction, EntityId, Span};
 ///
 /// Equal values are one key. So a time with an offset is read back in UTC, and the `Decimal` 1.50 as 1.5. For a `Zoned`, use its
 /// `Timestamp`. The feature `time` enables `serde-human-readable` of that crate, so all JSON of your program has its types as texts.
+/// So have its self-describing values, and a stored one then needs a new version and a migration.
 ///
 /// ```
 /// use casty::data::SortKey;

@@ -68,6 +68,17 @@ fn bytes_addresses_uuids_and_decimals_sort_like_ord() {
 }
 
 #[test]
+fn a_decimal_is_the_same_key_with_more_digits_than_its_type_promises() {
+    for plain in [Decimal::new(5, 3), Decimal::new(-7, 28)] {
+        for scale in [28, 30, 50] {
+            let mut padded = plain;
+            padded.rescale(scale);
+            assert_eq!(bytes(&padded), bytes(&plain), "{plain} with the scale {}", padded.scale());
+        }
+    }
+}
+
+#[test]
 fn the_types_of_chrono_sort_like_ord() {
     use chrono::{Datelike, FixedOffset, NaiveDate, NaiveTime, TimeDelta, Timelike};
     let days = || within(NaiveDate::MIN.num_days_from_ce().into(), NaiveDate::MAX.num_days_from_ce().into());
@@ -180,6 +191,61 @@ impl Catalogue {
         self.prices.insert(Decimal::new(15, 1), 1);
         self.prices.insert(Decimal::new(150, 2), 2);
     }
+}
+
+/// serde drops the fraction of its second.
+#[derive(Debug, Serialize, serde::Deserialize, SortKey)]
+struct Stamp(#[serde(with = "chrono::serde::ts_seconds")] chrono::DateTime<chrono::Utc>);
+
+type Rare = (IpAddr, chrono::NaiveTime, chrono::DateTime<chrono::FixedOffset>, time::OffsetDateTime, Option<Stamp>);
+
+/// Has keys whose usual texts resemble those of other keys.
+#[persistent(maps(entries))]
+struct Rarities {
+    entries: Map<Rare, u8>,
+}
+
+#[actor(name = "keys.Rarities", messages = "keys")]
+impl Rarities {
+    fn new(_: EntityId) -> Self {
+        Self { entries: Map::new() }
+    }
+
+    #[message]
+    fn collect_rare(&mut self) {
+        use chrono::Timelike;
+        let plain = std::net::Ipv4Addr::new(10, 0, 0, 1);
+        let zoned = chrono::DateTime::parse_from_rfc3339("2017-01-01T05:29:60.5+05:30").unwrap();
+        let shifted = time::OffsetDateTime::UNIX_EPOCH.to_offset(time::UtcOffset::from_hms(-3, -30, 0).unwrap());
+        let at = |second| chrono::NaiveTime::from_hms_opt(23, 59, second).unwrap();
+        let leap = |second| at(second).with_nanosecond(1_000_000_000).unwrap();
+        for address in [IpAddr::from(plain), plain.to_ipv6_mapped().into()] {
+            for time in [leap(58), at(59), leap(59)] {
+                self.entries.insert((address, time, zoned, shifted, None), 1);
+            }
+        }
+        let stamp = chrono::DateTime::from_timestamp(1, 500).map(Stamp);
+        self.entries.insert((IpAddr::from(plain), at(0), zoned, shifted, stamp), 1);
+    }
+
+    #[message]
+    fn list_rare(&self) -> Vec<String> {
+        self.entries.iter().map(|(key, _)| format!("{key:?} {:?}", bytes(&key))).collect()
+    }
+}
+
+#[tokio::test]
+async fn mapped_addresses_leap_seconds_and_offsets_stay_the_same_keys_through_an_export() {
+    let cluster = TestCluster::start().await;
+    let rarities = cluster.entities::<Rarities>("rarities").await;
+    rarities.ask("ann", CollectRare).await.unwrap();
+    let lines = JsonLines::of::<Rarities>("rarities");
+    let text = export(&cluster, &lines).await;
+    assert_eq!(import(&cluster, &lines, &text.replace("ann", "bob")).await.error, None, "{text}");
+    let keys = rarities.ask("ann", ListRare).await.unwrap();
+    assert_eq!(keys.len(), 7);
+    assert_eq!(text.matches("$key").count(), 3, "{text}");
+    assert_eq!(rarities.ask("bob", ListRare).await.unwrap(), keys, "{text}");
 }
 
 struct Console(Value);

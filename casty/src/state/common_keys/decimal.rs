@@ -2,12 +2,14 @@
 
 use rust_decimal::Decimal;
 
-/// The digits of a stored fraction. No `Decimal` has more.
+/// The digits of a stored fraction. All further digits of a `Decimal` are zeros.
 const DIGITS: u32 = 28;
 
 stored_as!(Decimal, "Decimal", (i128, i128), split, join);
 
 fn split(number: Decimal) -> (i128, i128) {
+    // `rescale` can append zeros beyond these digits.
+    let number = number.normalize();
     let one = 10_i128.pow(number.scale());
     let fraction = number.mantissa() % one;
     (number.mantissa() / one, fraction * 10_i128.pow(DIGITS.saturating_sub(number.scale())))

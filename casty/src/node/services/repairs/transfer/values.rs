@@ -10,7 +10,7 @@ use crate::state::{SortKey, Value, bytes_of, json, masked};
 /// The member that has the stored bytes of a value.
 pub(super) const VALUE_BYTES: &str = "$bytes";
 
-/// The member that has the bytes of a key which serde cannot write, such as a time before 1970.
+/// The member that has the bytes of a key which serde cannot write exactly, such as a time before 1970.
 pub(super) const KEY_BYTES: &str = "$key";
 
 /// The JSON that stands for a hidden part.
@@ -70,13 +70,19 @@ pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T, style: Style) ->
 
 /// Returns the JSON of a key. Every key has one.
 pub(super) fn write_key<K: SortKey + Serialize + DeserializeOwned>(key: &K, has_hidden_parts: bool) -> Json {
-    if let Some(json) = write(key, Style { has_hidden_parts, ..Style::default() }) {
-        return json;
+    let bytes = bytes_of::<K>(key);
+    // serde may leave out a part that tells two keys apart, such as the fraction of a second.
+    let reads_back =
+        |text: &str| json::read::<K>(text, false, usize::MAX).is_ok_and(|again| bytes_of::<K>(&again) == bytes);
+    match write(key, Style { has_hidden_parts, ..Style::default() }) {
+        Some(Json::Exact(text)) if !reads_back(&text) => {}
+        Some(json) => return json,
+        None => {}
     }
     if !has_hidden_parts && Value::of(key).is_none_or(|key| key.has_hidden_parts()) {
         return Json::Masked(PLACEHOLDER.to_owned());
     }
-    Json::Exact(json::of_bytes(KEY_BYTES, &bytes_of::<K>(key)))
+    Json::Exact(json::of_bytes(KEY_BYTES, &bytes))
 }
 
 /// Returns whether two encodings have the same bytes. Their order may differ, as that of a `HashMap` does.
