@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::refusal::ChangedMessage;
 use super::{MessageOf, Payload, Refusal};
 use crate::base::{label, line, stable_hash_parts};
-use crate::codec::{EncodeError, Format, Shape, tag_of_version};
+use crate::codec::{EncodeError, Fit, Format, Shape, tag_of_version};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
@@ -41,6 +41,15 @@ impl StoredMessage {
         stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
     }
 
+    /// Returns whether two programs have written the same message. Its type may have gained variants between them.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        let reads = |writer: &Self, reader: &Self| Fit::holds_for_value(&writer.schema, &reader.schema);
+        self.name == other.name
+            && self.version == other.version
+            && self.body == other.body
+            && (reads(self, other) || reads(other, self))
+    }
+
     /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
     pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, Refusal> {
         let tag = self.tag();
@@ -48,8 +57,13 @@ impl StoredMessage {
             return Err(Refusal::no_handler(actor, self.wire_name(), self.version));
         };
         let format = Format::of(message.shape);
+        if self.schema == format.schema() {
+            return Ok(tag);
+        }
         if format.reads_message(&self.schema) {
-            return if format.lacks_variant_in(&self.schema, &self.body) { Err(Refusal::NewVariant) } else { Ok(tag) };
+            // The body of a flow's call begins with its caller, which the schema does not describe.
+            let (_, body) = self.caller().map_err(Refusal::other)?;
+            return if format.lacks_variant_in(&self.schema, &body) { Err(Refusal::NewVariant) } else { Ok(tag) };
         }
         Err(Refusal::MessageChanged(Box::new(ChangedMessage {
             message: label(&self.wire_name()).to_string(),

@@ -141,6 +141,16 @@ impl Ledger {
         }
     }
 
+    /// Returns whether a run has begun with this message.
+    fn has_begun_with(&self, name: &str, run: &RunRow, message: &StoredMessage) -> Result<bool, Refusal> {
+        if run.fingerprint == message.fingerprint() {
+            return Ok(true);
+        }
+        // The fingerprint covers the schema, which a deploy may have changed.
+        let first = self.transcript(name, run)?.and_then(|transcript| run.message(&transcript));
+        Ok(first.is_some_and(|first| first.is_same_as(message)))
+    }
+
     /// Sets a reminder whose name a run has. The setting applies when the run has ended.
     pub(in crate::ledger) fn set_behind_run(
         &mut self,
@@ -151,9 +161,12 @@ impl Ledger {
         now: SystemTime,
     ) -> Result<(), Refusal> {
         let (has_time, has_action) = match (&run.next, &action) {
+            (Some(StoredReminder { when: next, action: Action::Handle(set), .. }), Action::Handle(message)) => {
+                (*next == when, set.is_same_as(message))
+            }
             (Some(next), _) => (next.when == when, next.action == action),
             (None, _) if run.stop.is_some() => (false, false),
-            (None, Action::Handle(message)) => (run.reminder.when == when, run.fingerprint == message.fingerprint()),
+            (None, Action::Handle(message)) => (run.reminder.when == when, self.has_begun_with(name, &run, message)?),
             (None, _) => (run.reminder.when == when, false),
         };
         let keeps_time = has_time && (when.repeats() || self.is_starting);
