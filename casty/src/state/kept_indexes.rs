@@ -75,14 +75,18 @@ mod tests {
     use super::*;
     use crate::state::StateShape;
 
+    fn reader(version: u32, (field, index): (&str, &str)) -> Reader {
+        let mut reader = Reader::of(StateShape { version, fields: [("index(s)".to_owned(), 0)].into(), events: None });
+        reader.schema.fields.insert("s".to_owned(), field.to_owned());
+        reader.schema.fields.insert("index(s)".to_owned(), format!("sorted {index}"));
+        reader
+    }
+
     /// Declares versions with these types of a field and an index. Returns their schemas.
     fn declared(versions: &[(&str, &str)]) -> Schemas {
         let mut schemas = Schemas::new();
-        for (version, (field, index)) in (1..).zip(versions) {
-            let mut reader =
-                Reader::of(StateShape { version, fields: [("index(s)".to_owned(), 0)].into(), events: None });
-            reader.schema.fields.insert("s".to_owned(), (*field).to_owned());
-            reader.schema.fields.insert("index(s)".to_owned(), format!("sorted {index}"));
+        for (version, types) in (1..).zip(versions) {
+            let mut reader = reader(version, *types);
             reader.keep_indexes(version - 1, &schemas);
             schemas.insert(version, reader.schema);
         }
@@ -99,6 +103,17 @@ mod tests {
         assert_eq!(schemas[&4].fields["index(s)[first]"], "sorted [A()]");
         let kept = [TWO, three].map(|(_, index)| (id_of_index("s", index), id_of_index("s", ONE.1)));
         assert_eq!(kept_indexes(&schemas), kept.into());
+    }
+
+    #[test]
+    fn a_migration_can_give_entities_the_variant_so_the_index_is_a_new_one() {
+        let is_kept = |migrated: &[u32]| {
+            let mut reader = reader(2, TWO);
+            reader.migrated.extend(migrated);
+            reader.keep_indexes(1, &declared(&[ONE]));
+            reader.schema.fields.contains_key("index(s)[first]")
+        };
+        assert_eq!([is_kept(&[]), is_kept(&[1])], [true, false]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ pub(crate) mod declared;
 mod emitted;
 mod error;
 mod events;
+mod hidden_variants;
 mod history;
 pub(crate) mod index;
 #[cfg(feature = "export")]

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::declared::{INDEX, KEYS, VALUES, split_name};
+use super::hidden_variants::HiddenVariants;
 use super::key_type::KeyType;
 use super::map::split_entry;
-use super::{MAP_PAGE_BYTES_MAX, Schemas, StateSchema, StoredEntries, headers_in};
+use super::{Layout, MAP_PAGE_BYTES_MAX, Schemas, StateSchema, StoredEntries, headers_in};
 use crate::base::{BoxError, Direction, Page, RangeScan, Span};
 use crate::codec::NewVariants;
 use crate::codec::events::events_in;
@@ -24,6 +25,19 @@ pub(crate) fn page_of(entries: &dyn StoredEntries, map: u64, span: Span) -> Resu
     let mut scan = RangeScan::new(span, Direction::Down, 4_096, MAP_PAGE_BYTES_MAX);
     entries.scan(map, &mut scan)?;
     Ok(scan.finish())
+}
+
+/// Returns whether the key and the entry of some row in the map with this id meet a condition.
+pub(super) fn any_entry(map: u64, read: ReadPage<'_>, meets: &dyn Fn(&[u8], &[u8]) -> bool) -> Result<bool, BoxError> {
+    let mut rest = Some(Span::default());
+    while let Some(span) = rest {
+        let page = read(map, span)?;
+        if page.rows.iter().any(|(key, entry)| meets(key, entry)) {
+            return Ok(true);
+        }
+        rest = page.rest;
+    }
+    Ok(false)
 }
 
 /// The variants that the stored values of a state have gained from one version to a later one.
@@ -87,30 +101,28 @@ impl Gained {
             if keys.is_none() && values.is_none() {
                 continue;
             }
-            let is_new = |(key, entry): &(Vec<u8>, Bytes)| {
+            let is_new = |key: &[u8], entry: &[u8]| {
                 let (version, value) = split_entry(entry);
                 // An earlier entry may have quite another type, which a function converts.
                 let may_be_new = version.max(header.since) >= since;
                 keys.is_some_and(|keys| !keys.has(key)) || may_be_new && values.is_some_and(|it| it.occur_in(value))
             };
-            let mut rest = Some(Span::default());
-            while let Some(span) = rest {
-                let page = read(map, span)?;
-                if page.rows.iter().any(is_new) {
-                    return Ok(true);
-                }
-                rest = page.rest;
+            if any_entry(map, read, &is_new)? {
+                return Ok(true);
             }
         }
         Ok(false)
     }
 }
 
-/// The versions of a state that have variants which a version within their `back_to` lacks.
+/// The versions of a state that have variants which a version within their `back_to` lacks, or may have such variants.
 #[derive(Debug)]
-pub(crate) struct Variants(BTreeMap<u32, Grown>);
+pub(crate) struct Variants {
+    grown: BTreeMap<u32, Grown>,
+    hidden: Option<HiddenVariants>,
+}
 
-/// One of these versions.
+/// A version whose schemas show such variants.
 #[derive(Debug)]
 struct Grown {
     back_to: u32,
@@ -119,8 +131,8 @@ struct Grown {
 }
 
 impl Variants {
-    /// Finds the versions among those that have a `back_to`. Most states have none.
-    pub(crate) fn of(schemas: &Schemas, back_to: &BTreeMap<u32, u32>) -> Option<Self> {
+    /// Finds the versions among those that have a `back_to`. Most states have none. `own` is the layout of this program.
+    pub(crate) fn of(schemas: &Schemas, back_to: &BTreeMap<u32, u32>, own: Option<&Layout>) -> Option<Self> {
         let mut versions = BTreeMap::new();
         for (&version, &back_to) in back_to {
             let Some(schema) = schemas.get(&version) else { continue };
@@ -133,30 +145,50 @@ impl Variants {
                 versions.insert(version, Grown { back_to, since });
             }
         }
-        (!versions.is_empty()).then_some(Self(versions))
+        let hidden = own.and_then(|layout| HiddenVariants::of(layout, back_to));
+        (!versions.is_empty() || hidden.is_some()).then_some(Self { grown: versions, hidden })
     }
 
     /// Iterates over the versions that an entity may need for its variants.
     pub(crate) fn versions(&self) -> impl Iterator<Item = u32> {
-        self.0.values().flat_map(|grown| grown.since.keys().copied())
+        self.grown_versions().chain(self.hidden.iter().flat_map(|hidden| hidden.newer.keys().copied()))
+    }
+
+    /// Iterates over those whose schemas show new variants. All nodes agree on these.
+    pub(crate) fn grown_versions(&self) -> impl Iterator<Item = u32> {
+        self.grown.values().flat_map(|grown| grown.since.keys().copied())
     }
 
     /// Returns the oldest version that has all variants of a stored one, unless its `back_to` has them.
     pub(crate) fn needed_at_most(&self, stored: u32) -> Option<u32> {
-        self.0.get(&stored)?.since.keys().next_back().copied()
+        self.grown.get(&stored)?.since.keys().next_back().copied()
     }
 
     /// Returns what an entity needs of a program, or `None` if its version alone says that. This may read all entries of its maps.
     pub(crate) fn need_of(&self, state: &[u8], events: &[Bytes], read: ReadPage<'_>) -> Result<Option<Need>, BoxError> {
         // The load of a damaged state fails with its own error.
         let Ok(decoded) = StateBytes::decode(state) else { return Ok(None) };
-        let Some(grown) = self.0.get(&decoded.version) else { return Ok(None) };
-        for (&since, gained) in grown.since.iter().rev() {
-            if gained.occur_in_state(&decoded, events) || gained.occur_in_maps(state, since, read)? {
-                return Ok(Some(Need::Variant(since)));
+        let mut need = None;
+        if let Some(grown) = self.grown.get(&decoded.version) {
+            need = Some(Need::BackTo(grown.back_to));
+            for (&since, gained) in grown.since.iter().rev() {
+                if gained.occur_in_state(&decoded, events) || gained.occur_in_maps(state, since, read)? {
+                    need = Some(Need::Variant(since));
+                    break;
+                }
             }
         }
-        Ok(Some(Need::BackTo(grown.back_to)))
+        if let Some(hidden) = &self.hidden
+            && let Some(&back_to) = hidden.newer.get(&decoded.version)
+            && need.is_none_or(|need| need.version() <= hidden.version)
+        {
+            if hidden.occur_in_state(&decoded, events) || hidden.occur_in_maps(state, read)? {
+                // Any newer version may have added the variant, and the stored one certainly has it.
+                return Ok(Some(Need::Variant(decoded.version)));
+            }
+            need = need.or(Some(Need::BackTo(back_to)));
+        }
+        Ok(need)
     }
 }
 

@@ -166,7 +166,20 @@ impl Format {
 
     /// Returns whether a value that was stored with a fitting schema has a variant that this type lacks.
     pub(crate) fn lacks_variant_in(&self, stored: &str, value: &[u8]) -> bool {
-        NewVariants::between(self.schema(), stored).is_some_and(|variants| variants.occur_in(value))
+        self.lacks_variant_in_any(stored, &[value])
+    }
+
+    /// Works like [`lacks_variant_in`](Self::lacks_variant_in), for several values with one schema.
+    pub(crate) fn lacks_variant_in_any(&self, stored: &str, values: &[&[u8]]) -> bool {
+        let Some(variants) = NewVariants::between(self.schema(), stored) else { return false };
+        values.iter().any(|value| variants.occur_in(value) || variants.has_tagged && !self.keeps(value))
+    }
+
+    /// Returns whether this type decodes a stored value, and encodes it again without a change.
+    ///
+    /// The writer of the value has checked the same with its type. So this finds the variants that a schema does not name.
+    pub(crate) fn keeps(&self, value: &[u8]) -> bool {
+        self.fault(Use::Stored, value, None, true).is_none()
     }
 
     /// Returns whether the values that a run has stored with this schema can be read. Their types may have had other names and variants.

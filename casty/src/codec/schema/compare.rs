@@ -87,6 +87,10 @@ impl Fit {
         if kind(reader) != kind(writer) || reader.accepts != writer.accepts {
             return None;
         }
+        if let (Some(ours), Some(theirs)) = (reader.tags, writer.tags) {
+            let may_differ = names == Names::OfParts || self == Self::Grows;
+            return (ours == theirs || may_differ || self == Self::Reads && ours > theirs).then(Vec::new);
+        }
         let may_grow = reader.kind == Kind::Enum && (names == Names::OfParts || self == Self::Grows);
         let has_grown = reader.kind == Kind::Enum && self == Self::Reads && reader.parts.len() > writer.parts.len();
         if !is_described || !matches!(kind(reader), Kind::Struct | Kind::Enum) {
@@ -133,7 +137,7 @@ pub(super) fn pairs_of_enums<'a>(reader: &'a Schema, writer: &'a Schema) -> Vec<
         if seen.insert(pair, ()).is_none()
             && let Some(parts) = Fit::Exchanges.parts(ours, theirs, is_described, Names::OfParts)
         {
-            if ours.kind == Kind::Enum {
+            if ours.kind == Kind::Enum || ours.tags.is_some() {
                 enums.push((ours, theirs, is_described));
             }
             let is_described = is_described || ours.kind == Kind::Described;

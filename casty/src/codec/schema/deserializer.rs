@@ -125,6 +125,9 @@ impl<'de> Deserializer<'de> for &mut Tracer {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Halt> {
+        if let Some(index) = self.next_tag() {
+            return visitor.visit_seq(Tag(self, index));
+        }
         match self.any(type_name::<V::Value>())?.text {
             "" => visitor.visit_seq(SeqDeserializer::new(std::iter::once(()))),
             text => visitor.visit_borrowed_str(text),
@@ -213,6 +216,20 @@ impl<'de> SeqAccess<'de> for Tracer {
     }
 }
 
+/// A list that begins with the index of a variant. An enum with `tag` accepts that in place of a map.
+struct Tag<'t>(&'t mut Tracer, u32);
+
+impl<'de> SeqAccess<'de> for Tag<'_> {
+    type Error = Halt;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Halt> {
+        if let Ok(identifier) = seed.deserialize(Key::Index(self.1)) {
+            self.0.count_tag(type_name::<S::Value>(), number_of(&identifier));
+        }
+        Err(Halt::Stopped)
+    }
+}
+
 /// The entries of a map.
 struct Entries<'t>(&'t mut Tracer);
 
@@ -257,13 +274,15 @@ impl<'de> MapAccess<'de> for Fields<'_> {
 /// aliases.
 fn identify<'de, S: DeserializeSeed<'de>>(tracer: &mut Tracer, key: Key, seed: S) -> Result<S::Value, Halt> {
     let identifier = seed.deserialize(key);
-    let number = identifier.as_ref().ok().map(|identifier| {
-        let mut number = Number(0);
-        discriminant(identifier).hash(&mut number);
-        number.0
-    });
-    tracer.identified(type_name::<S::Value>(), number)?;
+    tracer.identified(type_name::<S::Value>(), identifier.as_ref().ok().map(number_of))?;
     identifier
+}
+
+/// Returns a number that differs for each variant of an identifier.
+fn number_of<T>(identifier: &T) -> u64 {
+    let mut number = Number(0);
+    discriminant(identifier).hash(&mut number);
+    number.0
 }
 
 /// Receives a discriminant, which offers no other way to its number.

@@ -44,6 +44,8 @@ pub(super) struct Node {
     /// The index of the first [sample](samples) that a node without parts accepts. It tells a date from other texts. `None` if the node
     /// accepts no sample.
     pub(super) accepts: Option<usize>,
+    /// The number of variants of an enum with serde's `tag`. It is a [`Kind::Any`], and does not show their names.
+    pub(super) tags: Option<u32>,
     /// Whether serde's derive has written the reader of the fields or variants. Not part of the text.
     pub(super) is_derived: bool,
     /// Whether a struct inside a self-describing value ignores unknown fields.
@@ -51,7 +53,6 @@ pub(super) struct Node {
     /// Whether a collection is a hash table, whose order differs each time that it is decoded. Not part of the text.
     is_hashed: bool,
     /// The Rust name of the type that is read from a text, or from any value. Not part of the text.
-    #[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only an outline reads it"))]
     rust_name: &'static str,
 }
 
@@ -110,6 +111,7 @@ impl Node {
             name: String::new(),
             parts: Vec::new(),
             accepts: Some(0),
+            tags: None,
             is_derived: false,
             is_open: false,
             is_hashed: false,
@@ -121,6 +123,11 @@ impl Node {
     /// hidden content behind [`Kind::Any`].
     fn is_opaque(&self) -> bool {
         self.kind == Kind::Unknown || self.kind == Kind::Any && self.accepts != Some(0)
+    }
+
+    /// Returns whether serde reads the value into a buffer first, as it does for `tag`, `untagged` and `flatten`.
+    fn is_buffered(&self) -> bool {
+        self.kind == Kind::Any && self.rust_name.contains("serde") && self.rust_name.contains("::Content")
     }
 }
 
@@ -150,6 +157,15 @@ impl Schema {
         let mut places: Vec<_> = opaque.map(|slot| self.place(slot)).collect();
         places.dedup();
         places
+    }
+
+    /// Returns whether a traced type may have enums whose variants the schema does not name.
+    pub(crate) fn may_hide_enums(&self) -> bool {
+        let mut nodes = self.walk(|_| true).into_iter().map(|slot| &self.nodes[slot]);
+        // An opaque type that accepts a text, such as a decimal, has no parts.
+        nodes.any(|node| {
+            node.kind == Kind::Unknown || node.kind == Kind::Any && node.accepts.is_none() || node.is_buffered()
+        })
     }
 
     /// Returns the [place](Self::place) of the first hash table in the type.

@@ -1,6 +1,6 @@
 //! Reads the [text](super::text) of a schema.
 
-use super::text::{CONTAINERS, LEAVES, is_plain};
+use super::text::{CONTAINERS, LEAVES, TAGGED, is_plain};
 use super::{Kind, Node, Part, Sample, Schema, Slot};
 
 /// The deepest nesting of a text. A struct is written out where it occurs first, which may be deeper than the tracer has gone.
@@ -54,6 +54,11 @@ impl<'a> Parser<'a> {
             };
             let accepts = (0..).map_while(|index| Sample::of(kind, index)).position(|known| known.name == sample);
             return Some(self.add(Node { accepts, ..Node::new(kind) }));
+        }
+        if let Some(tags) = word.strip_prefix(TAGGED).and_then(|tags| tags.parse().ok()) {
+            self.skip("?");
+            // It accepts the sample of `any~?`, which earlier releases have stored for it.
+            return Some(self.add(Node { tags: Some(tags), accepts: Some(1), ..Node::new(Kind::Any) }));
         }
         if let Some(kind) = kind_in(&CONTAINERS) {
             let slot = self.add(Node::new(kind));

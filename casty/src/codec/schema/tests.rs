@@ -150,9 +150,41 @@ struct Strict {
 #[test]
 fn a_self_describing_value_says_which_fields_may_be_missing() {
     let reply =
-        "Reply{total:u64,count?:u8,payment:any~?,note|comment?:option<text>,strict:Strict{count?:u8,total:u64},..}";
+        "Reply{total:u64,count?:u8,payment:tagged1?,note|comment?:option<text>,strict:Strict{count?:u8,total:u64},..}";
     assert_eq!(text::<SelfDescribing<Reply>>(), format!("described<{reply}>"));
     assert_eq!(Schema::of::<SelfDescribing<Reply>>().unknown_parts(), ["`Reply.payment`"]);
+}
+
+#[test]
+fn the_variants_of_an_enum_with_a_tag_are_counted_in_a_text_that_releases_can_read() {
+    #[derive(Deserialize)]
+    #[serde(tag = "type")]
+    enum Open {
+        #[serde(alias = "Cheque")]
+        Cash,
+        Card(Strict),
+        #[serde(other)]
+        Unknown,
+    }
+
+    let counted = text::<SelfDescribing<BTreeMap<String, Vec<Option<Open>>>>>();
+    assert_eq!(counted, "described<map<text,seq<option<tagged3?>>>>");
+
+    #[derive(Deserialize)]
+    struct Twice {
+        first: Option<Open>,
+        second: Option<Open>,
+    }
+    let twice = text::<SelfDescribing<Twice>>();
+    assert_eq!(twice, "described<Twice{first?:option<tagged3?>,second?:option<tagged3>,..}>");
+    // A release reads the word like the name of any other type.
+    assert!(
+        Fit::Same
+            .holds(&twice.replace("tagged", "Tagged"), &twice.replace("tagged3?", "any~?").replace("tagged3", "any~?"))
+    );
+
+    let fits = |later| [Fit::Same, Fit::Grows, Fit::Reads, Fit::Exchanges].map(|fit| fit.holds("tagged3?", later));
+    assert_eq!(["any~?", "tagged4?", "tagged2?"].map(fits), [[true; 4], [false, true, true, false], [false; 4]]);
 }
 
 #[test]

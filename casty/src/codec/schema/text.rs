@@ -3,6 +3,9 @@
 //! A struct or an enum is written out the first time, and then only by its name. `|` separates aliases, `~` names the first sample that
 //! a type accepts, and `?` is unknown. Inside `described<…>`, `name?:` is an optional field, and `..` stands for ignored ones. The text
 //! has no spaces, and other characters in names are escaped as in URLs.
+//!
+//! `tagged3?` is an enum with serde's `tag` and three variants. The releases up to 0.1.2 take that for the name of an unknown type, which
+//! fits every other. So the `?` follows only the first time, like the parts of a struct.
 
 use std::fmt::{self, Display, Write as _};
 
@@ -34,13 +37,16 @@ pub(super) const LEAVES: [(Kind, &str); 18] = [
 pub(super) const CONTAINERS: [(Kind, &str); 4] =
     [(Kind::Option, "option"), (Kind::Seq, "seq"), (Kind::Map, "map"), (Kind::Described, "described")];
 
+/// Precedes the number of variants of an enum with `tag`.
+pub(super) const TAGGED: &str = "tagged";
+
 pub(super) fn leaf_name(kind: Kind) -> Option<&'static str> {
     LEAVES.iter().find(|(leaf, _)| *leaf == kind).map(|(_, name)| *name)
 }
 
 impl Display for Schema {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Text { nodes: &self.nodes, out, written: Vec::new() }.node(0)
+        Text { nodes: &self.nodes, out, written: Vec::new(), tags: Vec::new() }.node(0)
     }
 }
 
@@ -49,11 +55,18 @@ struct Text<'a, 'f> {
     out: &'a mut fmt::Formatter<'f>,
     /// The structs and enums that are already written out.
     written: Vec<Slot>,
+    /// The numbers of variants that have followed [`TAGGED`].
+    tags: Vec<u32>,
 }
 
 impl Text<'_, '_> {
     fn node(&mut self, slot: Slot) -> fmt::Result {
         let node = &self.nodes[slot];
+        if let (Kind::Any, Some(tags)) = (node.kind, node.tags) {
+            let mark = if self.tags.contains(&tags) { "" } else { "?" };
+            self.tags.push(tags);
+            return write!(self.out, "{TAGGED}{tags}{mark}");
+        }
         if let Some(name) = leaf_name(node.kind) {
             self.out.write_str(name)?;
             return match node.accepts.and_then(|index| Sample::of(node.kind, index)).map_or("?", |sample| sample.name) {

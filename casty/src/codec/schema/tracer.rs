@@ -70,6 +70,8 @@ enum Goal {
     Needed,
     /// The name of this field that is no alias. serde reports that one if it receives the field twice.
     Name(usize),
+    /// Whether an enum with `tag` has one more variant than were counted.
+    Tag,
 }
 
 /// The progress at one node.
@@ -93,6 +95,8 @@ struct Progress {
     /// The fields that a struct is known to need, and whether these are all.
     needed: Vec<usize>,
     has_all_needed: bool,
+    /// The discriminant of the last variant that was counted in an enum with `tag`.
+    last_tag: Option<u64>,
 }
 
 /// A value that the current run has entered.
@@ -146,6 +150,12 @@ pub(super) fn trace(decode: fn(&mut Tracer), is_described: bool) -> Schema {
                 }
             }
             slot += 1;
+        }
+    }
+    for slot in 0..tracer.nodes.len() {
+        // The visitor of an enum with `tag` returns the identifier of the variant, and a buffer.
+        if tracer.nodes[slot].is_buffered() && tracer.nodes[slot].rust_name.contains("::__Field") {
+            while tracer.run(slot, Goal::Tag, decode) {}
         }
     }
     tracer.finish()
@@ -360,6 +370,22 @@ impl Tracer {
         let is_buffer = rust_name.starts_with("serde") && rust_name.contains("::Content");
         self.progress[slot].rejected = self.progress[slot].rejected.max(is_buffer.into());
         self.leaf(Kind::Any)
+    }
+
+    /// Returns the index of the variant to try, if the run counts the variants of the current value.
+    pub(super) fn next_tag(&self) -> Option<u32> {
+        let frame = self.frames.last().filter(|frame| frame.is_target && self.goal == Goal::Tag)?;
+        Some(self.nodes[frame.slot].tags.unwrap_or(0))
+    }
+
+    /// Notes that the current value has accepted the [next tag](Self::next_tag), as an identifier with this Rust type and discriminant.
+    pub(super) fn count_tag(&mut self, rust_name: &str, discriminant: u64) {
+        let Some(frame) = self.frames.last().filter(|_| rust_name.ends_with("::__Field")) else { return };
+        // An enum with `#[serde(other)]` takes each further index for its last variant.
+        if self.progress[frame.slot].last_tag.replace(discriminant) != Some(discriminant) {
+            *self.nodes[frame.slot].tags.get_or_insert(0) += 1;
+            self.findings += 1;
+        }
     }
 
     /// Starts a value with parts, and chooses the parts that it gets.

@@ -18,6 +18,8 @@ pub(crate) struct NewVariants {
     pub(crate) names: Vec<String>,
     /// The names and aliases of those inside self-describing values, as CBOR.
     described: Vec<Vec<u8>>,
+    /// Whether some belong to an enum with `tag`. Their names are unknown, so only a program with the known type can find them.
+    pub(crate) has_tagged: bool,
 }
 
 impl NewVariants {
@@ -30,7 +32,12 @@ impl NewVariants {
         let written = Schema::parse(written)?;
         let mut names = Vec::new();
         let mut described = Vec::new();
+        let mut has_tagged = false;
         for (ours, theirs, is_described) in pairs_of_enums(&known, &written) {
+            if ours.tags.is_some() && ours.tags < theirs.tags {
+                has_tagged = true;
+                names.push("_ of an enum with tag".to_owned());
+            }
             for (position, variant) in theirs.parts.iter().enumerate() {
                 let is_known = match is_described {
                     true => ours.parts.iter().any(|own| share_a_name(own, variant)),
@@ -45,7 +52,7 @@ impl NewVariants {
                 }
             }
         }
-        (!names.is_empty()).then_some(Self { known, names, described })
+        (!names.is_empty()).then_some(Self { known, names, described, has_tagged })
     }
 
     /// Returns whether the schema has all parts of the type. Otherwise [`occur_in`](Self::occur_in) cannot pass some values.
@@ -54,7 +61,7 @@ impl NewVariants {
         slots.into_iter().all(|slot| self.known.nodes[slot].kind != Kind::Unknown)
     }
 
-    /// Returns whether a value has one of the variants. In doubt, it has.
+    /// Returns whether a value has one of the variants, except those of an enum with `tag`. In doubt, it has.
     pub(crate) fn occur_in(&self, value: &[u8]) -> bool {
         self.pass(Cursor(value)).is_none()
     }

@@ -253,6 +253,7 @@ impl EntityTypes {
         for known in self.declared.write().values_mut() {
             known.support = self.support(&known.declaration);
             known.level_of_back_to = self.level_of_back_to(&known.declaration);
+            known.find_variants();
         }
         earlier
     }
@@ -299,14 +300,15 @@ impl EntityTypes {
                 let support = self.support(&declaration);
                 warn(&declaration, &support);
                 let back_to = declared.remove(&tag).map(|known| known.back_to).unwrap_or_default();
-                let known = Declared {
+                let mut known = Declared {
                     level_of_back_to: self.level_of_back_to(&declaration),
-                    variants: Variants::of(&declaration.schemas, &back_to).map(Arc::new),
+                    variants: None,
                     kept_indexes: kept_indexes(&declaration.schemas),
                     declaration,
                     support,
                     back_to,
                 };
+                known.find_variants();
                 declared.insert(tag, known);
                 self.learned.send_replace(());
             }

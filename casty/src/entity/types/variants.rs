@@ -4,11 +4,19 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{Declaration, EntityTypes};
+use super::{Declaration, Declared, EntityTypes, Support};
 use crate::base::{BoxError, Level};
 use crate::cell::EntityType;
 use crate::codec::fields::version_of;
 use crate::state::{Gained, Need, ReadPage, Variants};
+
+impl Declared {
+    /// Sets the variants, which follow from the schemas, the `back_to` of each version, and the program of this node.
+    pub(super) fn find_variants(&mut self) {
+        let own = if let Support::Runnable(run, _) = self.support { run.layout() } else { None };
+        self.variants = Variants::of(&self.declaration.schemas, &self.back_to, own).map(Arc::new);
+    }
+}
 
 impl EntityTypes {
     /// Returns the variants of a type, if a program with this version lacks some, and may still run the entities without them.

@@ -1,12 +1,10 @@
 //! The versions of each entity type's state, and which programs may run them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use super::{Declared, EntityTypes, Support};
 use crate::base::{CollectTree, NodeKey};
 use crate::entity::programs::{ActorOutline, Outline};
-use crate::state::Variants;
 
 /// The versions that an entity type has had.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +43,7 @@ impl EntityTypes {
             && known.back_to.get(&version).is_none_or(|stored| *stored > back_to)
         {
             known.back_to.insert(version, back_to);
-            known.variants = Variants::of(&known.declaration.schemas, &known.back_to).map(Arc::new);
+            known.find_variants();
             self.learned.send_replace(());
         }
     }
@@ -66,7 +64,7 @@ impl EntityTypes {
                 tag,
                 name: declaration.name.clone(),
                 needs: declaration.state.iter().map(|shape| needs(shape.version)).collect_tree(),
-                with_variants: variants.iter().flat_map(|it| it.versions()).collect_tree(),
+                with_variants: variants.iter().flat_map(|it| it.grown_versions()).collect_tree(),
                 has_events: declaration.state.last().is_some_and(|shape| shape.events.is_some()),
                 is_in_database: declaration.store.is_some(),
             }

@@ -19,7 +19,7 @@ use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, 
 use super::{StepEnd, StepName, Stop, Undo};
 use crate::base::{label, line};
 use crate::codec::plain::Cursor;
-use crate::codec::{DecodeError, EncodeError, Format, NewVariants, decode, tag};
+use crate::codec::{DecodeError, EncodeError, Format, decode, tag};
 use crate::ledger::refusal::{FlowFault, StepFault};
 use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
 
@@ -376,8 +376,7 @@ impl Replay {
         }
         let stored = String::from_utf8_lossy(schema);
         if format.reads_value(&stored) {
-            let variants = NewVariants::between(format.schema(), &stored);
-            if variants.is_some_and(|variants| values.iter().any(|value| variants.occur_in(value))) {
+            if format.lacks_variant_in_any(&stored, values) {
                 return Err(self.failure(step, Refusal::NewVariant.into()));
             }
             return Ok(());

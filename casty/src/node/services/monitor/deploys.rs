@@ -61,7 +61,8 @@ impl Survey<'_> {
                         counts.push((version, count, false));
                     }
                     let users = self.users(group, of).map(|users| users.get(&version).map_or(0, |it| it.count));
-                    if of.with_variants.contains(&version) && users != Some(0) {
+                    // An older leader also counts the variants that no schema shows.
+                    if users.map_or(of.with_variants.contains(&version), |users| users > 0) {
                         counts.push((version, users, true));
                     }
                 }
