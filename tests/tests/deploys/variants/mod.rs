@@ -1,5 +1,9 @@
 //! A variant at the end of an enum needs no migration. After a rollback, only the entities and the work that use it wait.
 
+mod folders;
+mod tags;
+mod work;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -36,7 +40,7 @@ macro_rules! program {
 
             #[message]
             #[derive(Clone, Copy, Debug, Default, SortKey)]
-            pub(super) enum Status { #[default] Starting, $($(#[$other])? $variant),* }
+            pub(crate) enum Status { #[default] Starting, $($(#[$other])? $variant),* }
 
             const ALL: &[Status] = &[Status::Starting, $(Status::$variant),*];
 
@@ -231,6 +235,60 @@ async fn an_entity_needs_the_version_of_the_newest_variant_that_it_still_has() {
     cluster.deploy(old::program()).await.unwrap();
     assert_waits(visits.ask("screened", Show).await, 2);
     visits.ask("freed", Show).await.unwrap();
+}
+
+/// Version 2 converts the values of version 1, which are texts. Version 3 adds a variant.
+mod converted {
+    use super::*;
+
+    macro_rules! shelf {
+        ($module:ident, $value:ty, $stored:expr, $($arguments:tt)*) => {
+            pub(super) mod $module {
+                use super::*;
+
+                #[persistent($($arguments)*)]
+                pub(crate) struct Shelf { values: Map<u64, $value> }
+
+                #[actor(name = "variant.Shelf")]
+                impl Shelf {
+                    fn new(_: EntityId) -> Self { Self { values: Map::new() } }
+
+                    #[handler]
+                    fn put_last(&mut self, _: PutLast) { self.values.push($stored); }
+                }
+            }
+        };
+    }
+
+    fn paid<S: Default>(_: String) -> S {
+        S::default()
+    }
+
+    shelf!(first, String, "paid".to_owned(), maps(values));
+    shelf!(second, old::Status, old::Status::Paid, version = 2, maps(values(1 = paid)));
+    shelf!(third, new::Status, new::Status::Paid, version = 3, back_to = 2, maps(values(1 = paid)));
+
+    #[tokio::test]
+    async fn an_entry_of_an_earlier_type_is_not_taken_for_a_new_variant() {
+        let cluster = TestCluster::start().program(Program::of::<first::Shelf>()).await;
+        let shelves = cluster.entities::<first::Shelf>("shelf").await;
+        shelves.ask("ann", PutLast).await.unwrap();
+        for program in [Program::of::<second::Shelf>(), Program::of::<third::Shelf>(), Program::of::<second::Shelf>()] {
+            cluster.deploy(program).await.unwrap();
+            shelves.ask("ann", PutLast).await.unwrap();
+        }
+    }
+}
+
+#[tokio::test]
+async fn below_level_3_the_index_is_built_again_because_a_release_would_not_translate_its_id() {
+    let (cluster, visits) = start(2).await;
+    let count = async || visits.index(old::Visit::BY_STATUS).count().await;
+    assert_eq!(count().await, Ok(1));
+    cluster.deploy(new::program()).await.unwrap();
+    let newer = cluster.entities::<new::Visit>("visit").await;
+    assert_eq!(newer.index(new::Visit::BY_STATUS).count().await, Ok(1));
+    assert!(matches!(count().await, Err(ScanError::Building { .. })));
 }
 
 #[tokio::test]
