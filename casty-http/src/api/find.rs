@@ -42,13 +42,15 @@ pub(super) struct Find {
     /// The parameters of [`Paging`] that are also fields of the message.
     pub(super) shared: Vec<&'static str>,
     pub(super) is_partial: bool,
+    /// Whether a fault of the route ends the start of the program.
+    pub(super) is_strict: bool,
 }
 
 impl Find {
     pub(super) fn new(search: Box<Search>, ask: Box<Ask>, value: PathValue, message: MakeSchema) -> Self {
         let message = inlined(message);
         let shared = PAGING.into_iter().filter(|name| message["properties"].get(name).is_some()).collect();
-        Self { search, ask, value, shared, is_partial: false }
+        Self { search, ask, value, shared, is_partial: false, is_strict: false }
     }
 
     /// Returns a query without the parameters that only choose the page, because a message may refuse unknown fields.

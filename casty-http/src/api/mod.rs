@@ -5,6 +5,7 @@ mod callers;
 mod cors;
 mod endpoint;
 mod events;
+mod fault;
 mod find;
 mod finite;
 mod flows;
@@ -16,6 +17,7 @@ mod places;
 mod route;
 mod routes;
 mod runs;
+mod wanted;
 
 use std::any::{Any, TypeId};
 use std::borrow::Cow;
@@ -51,6 +53,8 @@ use self::cors::Origins;
 pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
 pub(crate) use self::events::Refusal;
 use self::events::{EVENT_STREAMS_MAX, Streams};
+use self::fault::Fault;
+pub use self::fault::RouteError;
 pub use self::flows::JsonOutcome;
 use self::route::{Action, Answer, ErrorStatus, Message, Route};
 pub use self::routes::{JsonReply, Routes};
@@ -74,6 +78,8 @@ struct Config {
     auth: Auth,
     /// The routes of each entity type.
     routes: BTreeMap<String, Vec<Arc<Route>>>,
+    /// The mistakes in the routes that were added.
+    errors: Vec<RouteError>,
     /// Whether a route names its callers, so that all have to.
     names_callers: bool,
     /// The statuses of error types, for the routes that are added from now on.
@@ -98,6 +104,7 @@ impl Api {
         Self(Arc::new(Config {
             auth,
             routes: BTreeMap::new(),
+            errors: Vec::new(),
             names_callers: false,
             statuses: BTreeMap::new(),
             streams,
@@ -112,7 +119,8 @@ impl Api {
 
     /// Adds routes. A route replaces an earlier one with the same method and path, and the log has a warning.
     ///
-    /// A look-up whose value no path can spell is refused: the log has an error, and the service does not have that route.
+    /// The log has an error for each route that cannot work, and [`check`](Self::check) fails. A look-up whose value no path can spell is
+    /// left out.
     #[must_use]
     #[allow(clippy::should_implement_trait, reason = "this is a builder")]
     pub fn add<A: Registered, Last>(self, routes: Routes<A, Last>) -> Self {
@@ -144,24 +152,15 @@ impl Api {
         let of_type = route.schemas.error.and_then(|(id, _)| self.0.statuses.get(&id));
         route.error_status = route.error_status.or(of_type.cloned());
         self.change().names_callers |= !route.callers.is_empty();
-        if let Action::Find(find) = &route.action {
-            if !find.value.has_spelling() {
-                tracing::error!(route = %line(&format_args!("{route:?}")), "a look-up is refused, because a path cannot spell its value; use `find_prefix` for a tuple, or an `Endpoint`");
-                return self;
-            }
-            // Some requests to such a route work, so it stays.
-            for field in &find.shared {
-                tracing::error!(route = %line(&format_args!("{route:?}")), field = %label(field), "the message of a look-up has a field that also chooses the page; rename the field");
-            }
+        let errors = RouteError::all(&route);
+        for error in &errors {
+            tracing::error!(route = %line(&format_args!("{route:?}")), "{}", line(&error.fault));
         }
-        if route.requires_key && route.is_in_database {
-            tracing::error!(
-                route = %line(&format_args!("{route:?}")),
-                "a route requires a key, but entities in a database have none; remove `require_key`"
-            );
-        }
-        if let Some(part) = route.beyond_query() {
-            tracing::error!(route = %line(&format_args!("{route:?}")), part = %line(&part), "a query cannot spell this part of the message of a route; use `post`");
+        // With any other fault, some requests may work, so the route stays.
+        let is_refused = errors.iter().any(|error| error.fault == Fault::Value);
+        self.change().errors.extend(errors);
+        if is_refused {
+            return self;
         }
         let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
         let has_path = |other: &Route| other.name == route.name && other.has_run() == route.has_run();
@@ -171,6 +170,28 @@ impl Api {
         }
         routes.push(Arc::new(route));
         self
+    }
+
+    /// Returns the service if all routes that were added can work. Call it after the last one, so that a mistake ends the start of the
+    /// program: `app.serve(api.check()?)`.
+    ///
+    /// # Errors
+    ///
+    /// Fails for the first route with one of these mistakes. The log has all of them.
+    ///
+    /// - No path can spell the value of a look-up, or its message has a field named `limit`, `reverse` or `after`.
+    /// - No query can spell the message of a GET.
+    /// - It requires a key, and its entities are in a database.
+    pub fn check(self) -> Result<Self, RouteError> {
+        match self.0.errors.first() {
+            Some(error) => Err(error.clone()),
+            None => Ok(self),
+        }
+    }
+
+    /// Returns the first mistake that ends the start of a program which does not call [`check`](Self::check).
+    pub(crate) fn fatal_error(&self) -> Option<RouteError> {
+        self.0.errors.iter().find(|error| !error.is_tolerated).cloned()
     }
 
     /// Sets the title and the version of the OpenAPI document.

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::route::{MakeSchema, fits_query, inlined};
+use super::wanted::Wanted;
 use crate::body::{invalid, parse_query};
 use crate::problem::Problem;
 
@@ -16,19 +17,19 @@ pub(super) enum PathValue {
     Plain(MakeSchema),
     /// Bytes in hexadecimal digits. An array has this number of bytes.
     Hex(Option<u64>),
+    /// No path spells a value, so the route is refused.
+    Impossible,
 }
 
 impl PathValue {
-    pub(super) fn of(make: MakeSchema) -> Self {
+    pub(super) fn of<T: DeserializeOwned>(make: MakeSchema) -> Self {
         let schema = inlined(make);
-        if schema["items"]["format"] == "uint8" { Self::Hex(schema["maxItems"].as_u64()) } else { Self::Plain(make) }
-    }
-
-    /// Returns whether a path can spell any value of the type.
-    pub(super) fn has_spelling(self) -> bool {
-        let Self::Plain(make) = self else { return true };
-        let schema = inlined(make);
-        schema["type"] != "null" && fits_query(&schema, false)
+        match Wanted::by::<T>() {
+            Wanted::Scalar => Self::Plain(make),
+            Wanted::Parts if schema["items"]["format"] == "uint8" => Self::Hex(schema["maxItems"].as_u64()),
+            Wanted::Unknown if schema["type"] != "null" && fits_query(&schema, false) => Self::Plain(make),
+            Wanted::Parts | Wanted::Unknown => Self::Impossible,
+        }
     }
 
     pub(super) fn schema(self, generator: &mut SchemaGenerator) -> Schema {
@@ -36,6 +37,7 @@ impl PathValue {
             Self::Plain(make) => return make(generator),
             Self::Hex(Some(bytes)) => format!("^[0-9a-fA-F]{{{}}}$", 2 * bytes),
             Self::Hex(None) => "^([0-9a-fA-F]{2})+$".to_owned(),
+            Self::Impossible => return false.into(),
         };
         json_schema!({ "type": "string", "pattern": pattern })
     }
@@ -44,6 +46,7 @@ impl PathValue {
         let value = match self {
             Self::Plain(_) => parse_plain(text),
             Self::Hex(_) => from_hex(text).and_then(|bytes| serde_json::from_value(bytes.into()).ok()),
+            Self::Impossible => None,
         };
         value.ok_or_else(|| invalid("the path", "it has no value of the index", "see `openapi.json`"))
     }

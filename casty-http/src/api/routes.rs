@@ -167,7 +167,8 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// message. The handler must take `&self`. [The manual](crate::manual#look-ups) describes the pages.
     ///
     /// The value takes the place of the id, also for [`Auth::custom`](super::Auth::custom). It has to be a text, a number, a boolean, bytes, or an
-    /// enum without fields. Otherwise [`Api::add`](super::Api::add) refuses the route. For a tuple, use [`find_prefix`](Self::find_prefix).
+    /// enum without fields. Otherwise [`Api::add`](super::Api::add) refuses the route, and [`Api::check`](super::Api::check) fails.
+    /// For a tuple, use [`find_prefix`](Self::find_prefix).
     pub fn find<M>(
         self,
         name: &str,
@@ -195,13 +196,14 @@ impl<A: Registered, Last> Routes<A, Last> {
     }
 
     /// Works like [`find`](Self::find) for a value that serde reads from a text, and that has no [`JsonSchema`], such as a date of `time`
-    /// or `jiff`. Without a schema, the service cannot check at its start that the type is read from a text.
+    /// or `jiff`. If such a route cannot work, an `Api` that is passed to [`App::serve`](crate::App::serve) ends the start with a
+    /// [`RouteError`](super::RouteError).
     pub fn find_text<M>(self, name: &str, index: Index<A, impl SortKey + DeserializeOwned + 'static>) -> Routes<A, M>
     where
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
-        self.search(name, index, at, String::json_schema)
+        self.search(name, index, at, String::json_schema).strict()
     }
 
     /// Works like [`find_prefix`](Self::find_prefix) for a tuple whose first part needs [`find_text`](Self::find_text).
@@ -214,7 +216,15 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
-        self.search(name, index, prefix, String::json_schema)
+        self.search(name, index, prefix, String::json_schema).strict()
+    }
+
+    /// Lets a fault of the last look-up end the start.
+    fn strict(mut self) -> Self {
+        if let Some(Route { action: Action::Find(find), .. }) = self.routes.last_mut() {
+            find.is_strict = true;
+        }
+        self
     }
 
     /// Adds a look-up. `select` applies the value in its path.
@@ -233,7 +243,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     {
         const { assert!(matches!(A::ACCESS, Access::Read), "a look-up needs a handler that takes `&self`") };
         let entities = self.entities.clone();
-        let value = PathValue::of(schema);
+        let value = PathValue::of::<V>(schema);
         let search =
             move |text: &str, paging: &Paging| paging.look_up(select(entities.index(index), value.parse(text)?));
         let action = Action::Find(Find::new(Box::new(search), self.ask::<M>(), value, M::json_schema));

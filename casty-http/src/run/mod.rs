@@ -4,6 +4,7 @@ mod log;
 mod signals;
 mod systemd;
 
+use std::any::Any;
 use std::convert::Infallible;
 use std::fmt;
 use std::io::IsTerminal;
@@ -29,7 +30,7 @@ use tracing::Level;
 use self::log::{escape_panics, install_log, say};
 use self::signals::Signals;
 use self::systemd::Phase;
-use crate::{Admin, Body, FileError, Server, meters, open_files, watched};
+use crate::{Admin, Api, Body, FileError, RouteError, Server, meters, open_files, watched};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
 const WRONG_SETTINGS: u8 = 78;
@@ -66,7 +67,8 @@ const WRONG_SETTINGS: u8 = 78;
 ///     casty_http::run(NodeConfig::new("0.0.0.0:8001"), async |app| {
 ///         let accounts = app.node().entities::<Account>("account").start().await?;
 ///         app.admin().show_state(&accounts, Show::all())?;
-///         app.serve(Api::new(Auth::token_file("api.tokens")?).add(Routes::new(&accounts).post::<Deposit>("deposit")));
+///         let api = Api::new(Auth::token_file("api.tokens")?).add(Routes::new(&accounts).post::<Deposit>("deposit"));
+///         app.serve(api.check()?);
 ///         Ok(())
 ///     })
 ///     .await
@@ -89,7 +91,7 @@ pub struct App {
     node: Node,
     admin: Admin,
     settings: Settings,
-    service: Mutex<Option<Serve>>,
+    service: Mutex<Option<Result<Serve, RouteError>>>,
 }
 
 impl App {
@@ -108,7 +110,10 @@ impl App {
         &self.settings
     }
 
-    /// Sets the service that listens at `http.api` after the setup: an [`Api`](crate::Api), or any axum router.
+    /// Sets the service that listens at `http.api` after the setup: an [`Api`], or any axum router.
+    ///
+    /// The start fails if an `Api` has a route of [`find_text`](crate::Routes::find_text) or
+    /// [`find_prefix_text`](crate::Routes::find_prefix_text) that cannot work. [`Api::check`] finds the mistakes of all routes.
     pub fn serve<S, B>(&self, service: S)
     where
         S: Service<Request<Body>, Response = Response<B>, Error = Infallible, Future: Send>
@@ -118,7 +123,11 @@ impl App {
             + 'static,
         B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
     {
-        *self.service.lock() = Some(Box::new(|server, stop| server.serve(service, stop.cancelled_owned()).boxed()));
+        let error = (&service as &dyn Any).downcast_ref().and_then(Api::fatal_error);
+        *self.service.lock() = Some(match error {
+            Some(error) => Err(error),
+            None => Ok(Box::new(|server, stop| server.serve(service, stop.cancelled_owned()).boxed())),
+        });
     }
 }
 
@@ -307,7 +316,7 @@ impl Process {
     }
 
     async fn open_api(&mut self) -> Result<(), BoxError> {
-        let service = self.app.service.lock().take();
+        let service = self.app.service.lock().take().transpose()?;
         match (&self.http.api, service) {
             (Some(address), Some(serve)) => {
                 let mut server = bind(&self.http, address).await?.report_to(self.app.node.monitor());

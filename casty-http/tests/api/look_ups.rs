@@ -7,6 +7,7 @@ use casty::prelude::*;
 use casty_http::{Api, Auth, Routes};
 use rust_decimal::Decimal;
 use schemars::JsonSchema;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::json;
 use uuid::Uuid;
 
@@ -68,9 +69,28 @@ impl Parcel {
     }
 }
 
-#[persistent(index(place, at))]
+/// serde reads it from a text, although its schema has fields.
+#[derive(Default, SortKey, JsonSchema)]
+struct Gate {
+    name: String,
+}
+
+impl Serialize for Gate {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        self.name.serialize(to)
+    }
+}
+
+impl<'de> Deserialize<'de> for Gate {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        String::deserialize(from).map(|name| Self { name })
+    }
+}
+
+#[persistent(index(place, at, gate))]
 #[derive(Default)]
 struct Scan {
+    gate: Gate,
     place: (String, u8),
     at: jiff::Timestamp,
 }
@@ -84,6 +104,7 @@ impl Scan {
     #[message]
     fn advance(&mut self) {
         self.place.1 += 1;
+        self.gate.name = "north".to_owned();
     }
 
     #[handler]
@@ -109,7 +130,10 @@ async fn depot() -> (Node, Served) {
         .find_text::<Strict>("price", Parcel::BY_PRICE)
         .find_prefix_text::<Strict>("sent", Parcel::BY_SENT)
         .find_text::<Strict>("due", Parcel::BY_DUE);
-    let scans = Routes::new(&scans).find::<Strict>("place", Scan::BY_PLACE).find_text::<Strict>("at", Scan::BY_AT);
+    let scans = Routes::new(&scans)
+        .find::<Strict>("place", Scan::BY_PLACE)
+        .find_text::<Strict>("at", Scan::BY_AT)
+        .find::<Strict>("gate", Scan::BY_GATE);
     (node, serve(Api::new(Auth::none()).add(parcels).add(scans)).await)
 }
 
@@ -126,6 +150,7 @@ async fn a_path_spells_the_common_types() {
         "/parcel/1970-01-01T01:00:00+01:00/sent",
         "/parcel/9999-12-31/due",
         "/scan/1970-01-01T00:00:00Z/at",
+        "/scan/north/gate",
     ] {
         let page = server.get(path).await.json();
         assert_eq!(page["items"][1]["id"], "2", "{path}: {page}");
@@ -162,4 +187,28 @@ async fn the_start_reports_what_cannot_work_and_the_document_has_only_what_can()
     assert_eq!(parameters("coupon")[0]["schema"]["type"], "string");
     assert_eq!(parameters("digest")[0]["schema"]["type"], "string");
     assert_eq!(parameters("limited").len(), 4);
+}
+
+#[tokio::test]
+async fn the_check_names_a_route_that_cannot_work() {
+    let node = Node::start(config()).await.unwrap();
+    let parcels = node.entities::<Parcel>("parcel").start().await.unwrap();
+    let scans = node.entities::<Scan>("scan").start().await.unwrap();
+    let good = || Api::new(Auth::none()).add(Routes::new(&scans).find_text::<Strict>("at", Scan::BY_AT));
+    assert!(good().check().is_ok());
+    let no_path = "a look-up is refused, because a path cannot spell its value";
+    for (api, wanted) in [
+        (good().add(Routes::new(&scans).find::<Strict>("place", Scan::BY_PLACE)), format!("/place`: {no_path}")),
+        (
+            good().add(Routes::new(&parcels).find_text::<Strict>("place", Parcel::BY_SENT)),
+            format!("/place`: {no_path}"),
+        ),
+        (
+            good().add(Routes::new(&parcels).find::<Limited>("limited", Parcel::BY_COUPON)),
+            "the field `limit`".to_owned(),
+        ),
+    ] {
+        let error = api.check().unwrap_err().to_string();
+        assert!(error.starts_with("cannot serve `GET /") && error.contains(&wanted), "{error}");
+    }
 }
