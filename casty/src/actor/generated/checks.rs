@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{WireField, WireFieldWithMap};
+use super::{ReturnsResult, WireError, WireField, WireFieldWithMap, WireValue};
 use crate::actor::{WireMessage, WireReply};
 use crate::state::SortKey;
 use crate::state::map::MapField;
@@ -64,30 +64,6 @@ pub trait LacksSerde {
 
 impl<T: ?Sized> LacksSerde for SerdeProbe<T> {}
 
-/// An argument or a reply of a handler, or a part of one.
-#[diagnostic::on_unimplemented(
-    message = "`{Self}` cannot be sent to another node",
-    label = "this is not `Serialize` and `Deserialize`",
-    note = "if `{Self}` is your type, put `#[message]` on its definition; a type of another crate may need the feature `serde` of that crate",
-    note = "an actor that never leaves its node can use any type: write `#[actor(local)]`"
-)]
-pub trait WireValue {}
-
-#[diagnostic::do_not_recommend]
-impl<T: Serialize + DeserializeOwned> WireValue for T {}
-
-/// The error of a handler.
-#[diagnostic::on_unimplemented(
-    message = "the error type `{Self}` cannot be sent to another node",
-    label = "this error is not `Serialize` and `Deserialize`",
-    note = "if it is your type, put `#[message]` on its definition",
-    note = "otherwise return an error type of your own, or a `String`: `.map_err(|error| error.to_string())`"
-)]
-pub trait WireError {}
-
-#[diagnostic::do_not_recommend]
-impl<T: Serialize + DeserializeOwned> WireError for T {}
-
 /// Requires a [`WireFieldWithMap`].
 pub const fn check_field_with_map<T: WireFieldWithMap>() {}
 
@@ -105,17 +81,6 @@ pub const fn check_key<T: SortKey>() {}
 
 /// Requires a [`ReturnsResult`].
 pub const fn check_result<T: ReturnsResult>() {}
-
-/// The reply of a handler that has its own `undo_on_err` or `retry_on_err`.
-#[diagnostic::on_unimplemented(
-    message = "`undo_on_err` and `retry_on_err` need a handler that returns a `Result`",
-    label = "`{Self}` is not a `Result`",
-    note = "return a `Result`, or remove the argument"
-)]
-pub trait ReturnsResult {}
-
-#[diagnostic::do_not_recommend]
-impl<T, E> ReturnsResult for Result<T, E> {}
 
 /// The bound of a field in `impl Persistent`. `Checks` is an array whose length makes the checks. If one fails, the compiler cannot
 /// choose between the two implementations, and so it does not report the bound again at each use of the actor.

@@ -60,6 +60,41 @@ pub trait WireFieldWithMap {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> WireFieldWithMap for T {}
 
+/// An argument or a reply of a handler, or a part of one.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be sent to another node",
+    label = "this is not `Serialize` and `Deserialize`",
+    note = "if `{Self}` is your type, put `#[message]` on its definition; a type of another crate may need the feature `serde` of that crate",
+    note = "an actor that never leaves its node can use any type: write `#[actor(local)]`"
+)]
+pub trait WireValue {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> WireValue for T {}
+
+/// The error of a handler.
+#[diagnostic::on_unimplemented(
+    message = "the error type `{Self}` cannot be sent to another node",
+    label = "this error is not `Serialize` and `Deserialize`",
+    note = "if it is your type, put `#[message]` on its definition",
+    note = "otherwise return an error type of your own, or a `String`: `.map_err(|error| error.to_string())`"
+)]
+pub trait WireError {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> WireError for T {}
+
+/// The reply of a handler that has its own `undo_on_err` or `retry_on_err`.
+#[diagnostic::on_unimplemented(
+    message = "`undo_on_err` and `retry_on_err` need a handler that returns a `Result`",
+    label = "`{Self}` is not a `Result`",
+    note = "return a `Result`, or remove the argument"
+)]
+pub trait ReturnsResult {}
+
+#[diagnostic::do_not_recommend]
+impl<T, E> ReturnsResult for Result<T, E> {}
+
 /// Only the macros of earlier releases implement this trait.
 pub trait Checked {}
 
