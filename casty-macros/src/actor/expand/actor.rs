@@ -140,11 +140,11 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
                 quote! {
                     #[allow(unused_imports)]
                     use #casty::replies::*;
-                    let undo = #casty::UndoProbe::<Self, #reply_type>::casty_begin(self, ctx, #access);
+                    let __undo = #casty::UndoProbe::<Self, #reply_type>::casty_begin(self, ctx, #access);
                     let reply = #reply;
                     #note_err
-                    if let (::core::option::Option::Some(undo), true) = (undo, #error.is_some()) {
-                        undo.run(self, ctx);
+                    if let (::core::option::Option::Some(__undo), true) = (__undo, #error.is_some()) {
+                        __undo.run(self, ctx);
                     }
                     port.reply(reply);
                 }

@@ -81,7 +81,11 @@ mod nested {
 
     pub struct Till;
 
-    #[actor]
+    /// The code for a reply that is no `Result` has no variable of this name.
+    #[allow(dead_code, non_upper_case_globals)]
+    const undo: () = ();
+
+    #[actor(undo_on_err)]
     impl Till {
         #[message]
         fn status(&self) -> Status {
