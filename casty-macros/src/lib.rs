@@ -106,8 +106,9 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   `account.rename(name).send()` or `account.send(Rename { name })`.
 /// - `pub use account_msg::…::*`, so that `Rename` needs no path. If two actors of a module have methods of one name, write the path:
 ///   `account_msg::Rename`. Messages with a name of Rust's prelude, such as `String` for a method `string`, always need it. Only one
-///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`. A method that is named
-///   like one of its types, such as `fn status(&self) -> Status`, leaves the name to that type. Its message is `account_msg::Status`.
+///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`. In
+///   `fn status(&self) -> Status`, your type keeps its name, and the message is `account_msg::Status`. Write the path of the type,
+///   such as `-> std::time::Duration`, if it comes from another crate or a macro, or if the actor is inside a function or a macro.
 /// - `impl Handles<Deposit> for Account` and so on, and `impl Actor for Account`.
 /// - `struct AccountHandle<T>` with the methods `deposit(Deposit)` and `balance(GetBalance)`. Every reference to an `Account`
 ///   derefs to it, so the methods need no import. They have the documentation of the handlers, and an editor jumps from them to

@@ -11,6 +11,11 @@ Check = Callable[[Editor], None]
 
 HALF_A_HANDLER = edit("// in Account", "#[message]\n    fn close(&mut self, why: ) {}")
 HALF_A_FIELD = edit("Map<u64, i64> }", "Map<u64, i64>, limit: }")
+GETTER = edit(
+    "// at the end",
+    "use model::*; mod model { #[casty::message] pub enum Status { Open } }",
+    edit("// in Account", "#[message] fn status(&self) -> Status { Status::Open }"),
+)
 HALF_A_STEP = edit("// in refund", "run.call(&payer, Balance).")
 
 
@@ -99,6 +104,7 @@ CHECKS = {
     "hover_value_of_a_step": shows("before: i64", at("let bef$0ore", HALF_A_STEP)),
     "definition_of_a_method": leads_to("fn book", at("account.bo$0ok", HALF_A_HANDLER)),
     "definition_of_a_message": leads_to("fn balance", at("payer, Bal$0ance", HALF_A_STEP)),
+    "definition_of_a_getters_type": leads_to("enum Status", at("-> Sta$0tus", GETTER)),
     "definition_of_then": leads_to("fn ended", at("Self::en$0ded")),
     "definition_of_the_actor": leads_to("struct Account", at("impl Acc$0ount")),
     "rename_actor": renames(r"(?<!bank\.)(?<!in )\bAccount\b", "Wallet", at("struct Acc$0ount")),

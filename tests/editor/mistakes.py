@@ -12,7 +12,7 @@ class Mistake:
     old: str
     new: str
     says: str
-    # More than one only if the program needs a message that no macro can provide after this mistake.
+    # More than one only if no macro can prevent the others, as for a `#[flow]` that is not imported.
     errors: int = 1
 
     def check(self, project: Project) -> None:
@@ -29,6 +29,13 @@ struct Loan;
 mod anyhow { pub struct Error; pub type Result<T> = std::result::Result<T, Error>; }
 """
 ACTOR = '#[actor(name = "bank.Account", messages = "bank")]'
+FLOWS = '#[actor(name = "bank.Transfer", messages = "bank")]'
+FLOW_FIRST = """#[persistent] struct Trip; impl Trip { fn new(_: EntityId) -> Self { Self }
+#[flow] async fn go(run: &mut Run<'_, Self>, to: EntityRef<Account>) -> i64 { run.call(&to, Balance).await }
+#[message] fn stay(&self) {} }
+async fn travel(trip: EntityRef<Trip>, to: EntityRef<Account>) { let _ = (trip.go(to).await, trip.stay().await); }"""
+OTHER_MODULE = """struct Door; mod more { use super::*; impl Door { #[message] pub fn open(&self) {} } }
+async fn enter(door: ActorRef<Door>) { let _ = door.open().await; }"""
 NOTE = "fn note(&mut self, text: String) -> usize { text.len() }"
 END = "// at the end"
 
@@ -70,7 +77,11 @@ MISTAKES = {
     "message_without_attribute": Mistake("// in Account", "#[handler] fn lend(&self, _: Loan) {}", "put `#[message]`"),
     "wrong_reply": Mistake("{ self.cents }", '{ "none" }', "mismatched types"),
     "forgotten_actor": Mistake("#[actor(local)]", "", "put `#[actor]`"),
-    "forgotten_actor_with_used_messages": Mistake(ACTOR, "", "put `#[actor]`", errors=7),
+    "forgotten_actor_with_used_messages": Mistake(ACTOR, "", "put_the_attribute_actor_on_this_impl_block"),
+    "forgotten_actor_with_imported_flow": Mistake(FLOWS, "use casty::flow;", "put `#[actor]`"),
+    "forgotten_actor_with_flow": Mistake(FLOWS, "", "put `#[actor]`", errors=2),
+    "forgotten_actor_with_flow_first": Mistake(END, FLOW_FIRST, "put `#[actor]`", errors=2),
+    "forgotten_actor_in_another_module": Mistake(END, OTHER_MODULE, "put `#[actor]`"),
     "plain_second_block": Mistake(
         END, "impl Account { #[message] fn a(&self) {} #[message] fn b(&self) {} }", "move the"
     ),

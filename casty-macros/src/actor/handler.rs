@@ -9,8 +9,9 @@ use syn::{
 
 use super::deferred::Deferred;
 use super::flow::Flow;
+use super::getter;
 use super::model::last_ident;
-use super::namespace;
+use super::namespace::{self, Import};
 use super::own_message::OwnMessage;
 use crate::path::Casty;
 use crate::{attr, editor, self_type, types};
@@ -164,6 +165,12 @@ impl Handler {
         handler.sig.asyncness = None;
         handler.sig.output = syn::parse_quote!(-> bool);
         let mut handler = Self::parse(&handler, Some(message), actor)?;
+        if let Some(own) = &mut handler.own
+            && own.import == Import::of(&own.ident)
+        {
+            // The flow may be named like its outcome, which the handler does not return.
+            own.import = getter::import(&own.ident, method.sig.output.to_token_stream(), method.sig.ident.span());
+        }
         if flow.rules.is_some() {
             let casty = Casty;
             let message = &handler.message;
@@ -356,7 +363,7 @@ fn owned(borrowed: &Type) -> String {
 }
 
 /// Returns the variant of a method: `GetBalance` for `get_balance`.
-fn variant(method: &Ident) -> Ident {
+pub(super) fn variant(method: &Ident) -> Ident {
     let text = method.to_string();
     let words = text.trim_start_matches("r#").split('_').filter(|word| !word.is_empty());
     let mut name = String::new();

@@ -12,6 +12,7 @@ mod getter;
 mod handler;
 mod hooks;
 mod model;
+mod modules;
 mod namespace;
 mod own_message;
 mod second_block;

@@ -97,6 +97,8 @@ pub(super) enum Import {
     All,
     /// By its name, which hides an item that the program imports with `*`.
     ByName,
+    /// Only as a value, so that `ask(Status)` works beside a type `Status`. A message with fields is no value.
+    AsValue,
     /// Only as `account_msg::String`.
     No,
 }

@@ -1,18 +1,20 @@
 //! The message that is generated from the arguments of a `#[message]` method.
 
 use proc_macro2::TokenStream;
+use quote::quote;
 use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, PatType, Type, Visibility};
 
 use super::getter;
 use super::handler::{Arg, check_owned};
+use super::namespace::Import;
 use crate::{attr, self_type};
 
 /// The generated message: a struct with a field for each argument.
 pub(crate) struct OwnMessage {
     /// The name of the struct.
     pub(crate) ident: Ident,
-    /// Whether a type of the user has the same name.
-    pub(crate) shares_name: bool,
+    /// How it gets into the scope of the actor.
+    pub(super) import: Import,
     /// The visibility of the struct and its fields.
     pub(crate) vis: Visibility,
     /// The fields, in the order of the arguments.
@@ -69,8 +71,9 @@ impl OwnMessage {
             }
         };
         let derives = attr::take_derives(&mut meta);
-        let shares_name = getter::shares_name(method, &ident, &fields, actor);
-        Ok((Self { ident, shares_name, vis, fields, args: meta, derives }, args))
+        let (types, output) = (fields.iter().map(|field| &field.ty), &method.sig.output);
+        let import = getter::import(&ident, quote!(#(#types,)* #actor #output), method.sig.ident.span());
+        Ok((Self { ident, import, vis, fields, args: meta, derives }, args))
     }
 }
 

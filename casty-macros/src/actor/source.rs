@@ -1,15 +1,16 @@
-//! Reads the source file around a macro, for mistakes that its own item does not show. No correct program depends on the result.
+//! Reads the source file around a macro, for mistakes and conflicts that its own item does not show.
 
 use std::path::{Path, PathBuf};
 
 use proc_macro2::{Delimiter, Span, TokenStream, TokenTree};
 
+use super::handler::mentions;
 use crate::editor;
 use crate::recover::{is_group, is_punct, is_word};
 
 /// A source file.
 pub(super) struct File {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     pub(super) text: String,
 }
 
@@ -23,7 +24,8 @@ impl File {
         Self::read(span.unwrap().local_file()?)
     }
 
-    fn read(path: PathBuf) -> Option<Self> {
+    /// Reads the file at a path.
+    pub(super) fn read(path: PathBuf) -> Option<Self> {
         Some(Self { text: std::fs::read_to_string(&path).ok()?, path })
     }
 
@@ -67,6 +69,35 @@ impl Item {
         }
     }
 
+    /// Returns whether it ends with braces.
+    pub(super) fn has_body(&self) -> bool {
+        self.0.last().is_some_and(|last| is_group(last, Delimiter::Brace))
+    }
+
+    /// Returns whether it is certainly visible this many modules above its own.
+    pub(super) fn is_visible(&self, above: usize) -> bool {
+        let Some(at) = self.0.iter().position(|token| is_word(token, "pub")) else { return above == 0 };
+        match self.0.get(at + 1) {
+            Some(TokenTree::Group(scope)) => match &*scope.stream().to_string() {
+                "crate" => true,
+                "super" => above <= 1,
+                _ => above == 0,
+            },
+            _ => true,
+        }
+    }
+
+    /// Returns what it imports.
+    pub(super) fn use_tree(&self) -> Option<syn::UseTree> {
+        let tree = self.tokens_from("use").into_iter().skip(1).filter(|token| !is_punct(token, ';'));
+        syn::parse2(tree.collect()).ok()
+    }
+
+    /// Returns whether the name occurs in it, at any depth.
+    pub(super) fn mentions(&self, name: &str) -> bool {
+        mentions(&self.0.iter().cloned().collect(), name)
+    }
+
     /// Returns the name that follows a keyword, if the item has that keyword outside of all brackets.
     pub(super) fn name_after(&self, keyword: &str) -> Option<String> {
         self.0.windows(2).find(|pair| is_word(&pair[0], keyword)).map(|pair| pair[1].to_string())
@@ -94,11 +125,18 @@ impl Item {
 
     /// Returns whether it has an attribute whose path ends with this name.
     pub(super) fn has_attribute(&self, name: &str) -> bool {
-        self.0.windows(2).any(|pair| match pair {
-            [pound, TokenTree::Group(attr)] if is_punct(pound, '#') => {
-                attr.stream().into_iter().any(|it| is_word(&it, name))
-            }
-            _ => false,
+        self.attributes().any(|attr| attr.into_iter().any(|it| is_word(&it, name)))
+    }
+
+    /// Returns whether the name occurs in one of its attributes, such as a `cfg_attr`.
+    pub(super) fn may_have_attribute(&self, name: &str) -> bool {
+        self.attributes().any(|attr| mentions(&attr, name))
+    }
+
+    fn attributes(&self) -> impl Iterator<Item = TokenStream> {
+        self.0.windows(2).filter_map(|pair| match pair {
+            [pound, TokenTree::Group(attr)] if is_punct(pound, '#') => Some(attr.stream()),
+            _ => None,
         })
     }
 

@@ -9,6 +9,7 @@ pub mod actor {
     mod derives;
     mod first_release;
     mod generic;
+    mod getters;
     pub mod lints;
     mod local;
     mod parameter;

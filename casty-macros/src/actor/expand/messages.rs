@@ -8,7 +8,6 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, quote, quote_spanned};
 use syn::{Attribute, DeriveInput, parse_quote};
 
-use crate::actor::getter;
 use crate::actor::handler::{Handler, mentions};
 use crate::actor::model::Model;
 use crate::actor::namespace::{self, Import};
@@ -36,6 +35,7 @@ pub(super) fn messages(model: &Model) -> TokenStream {
     let name = namespace::module(&model.ident);
     let mut fields = FieldTypes::default();
     let (mut definitions, mut impls, mut globs, mut by_name) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let mut values = Vec::new();
     for (handler, own) in own {
         let (ident, cfgs) = (&own.ident, &handler.cfgs);
         let Parts { derives, impls: traits } = message::expand_outside(
@@ -46,14 +46,12 @@ pub(super) fn messages(model: &Model) -> TokenStream {
         );
         definitions.push(definition(model, handler, own, &derives, &mut fields));
         impls.push(if cfgs.is_empty() { traits } else { quote!(#(#cfgs)* const _: () = { #traits };) });
-        match Import::of(ident) {
-            Import::All | Import::ByName if own.shares_name => {
-                // Values have their own names, so `ask(Status)` works beside a type `Status`.
-                if own.fields.is_empty() && !getter::is_called(model.block.to_token_stream(), ident) {
-                    let vis = namespace::deepen(&own.vis, 2);
-                    let allowed = quote!(#[allow(dead_code, non_upper_case_globals)]);
-                    globs.push(quote!(#(#cfgs)* #allowed #vis const #ident: super::#ident = super::#ident;));
-                }
+        match own.import {
+            Import::AsValue if own.fields.is_empty() => {
+                let vis = namespace::deepen(&own.vis, 3);
+                values.push(quote!(#(#cfgs)* #vis use super::super::#ident;));
+                // A private type hides the name of the struct, and leaves that of its value.
+                globs.push(quote!(#(#cfgs)* #[allow(dead_code, hidden_glob_reexports)] enum #ident {}));
             }
             Import::All => {
                 let vis = namespace::deepen(&own.vis, 2);
@@ -63,8 +61,11 @@ pub(super) fn messages(model: &Model) -> TokenStream {
                 let vis = &own.vis;
                 by_name.push(quote!(#(#cfgs)* #[allow(unused_imports)] #vis use #module::#ident;));
             }
-            Import::No => {}
+            Import::AsValue | Import::No => {}
         }
+    }
+    if !values.is_empty() {
+        globs.push(quote!(mod values { #(#values)* } #[allow(unused_imports)] pub use self::values::*;));
     }
     let types = fields.0.iter().enumerate().map(|(at, (ty, cfgs))| {
         quote! {
