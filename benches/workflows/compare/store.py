@@ -19,8 +19,7 @@ DOCUMENT_BYTES = 3_000
 TIMES_THE_MEMORY = 10
 # So few documents stay in memory.
 FEW = 1_000
-QUIET_SECONDS = 3
-SCAN_SECONDS = 120
+IDLE_SECONDS = 5
 GET = f"get:{DOCUMENT_BYTES}"
 PUT = f"put:{DOCUMENT_BYTES}"
 
@@ -74,20 +73,15 @@ def report(options: Options) -> None:
             store.fill()
             store.evict()
             casty.open(options.program, store.folder, store.memory, limit)
-            _wait_for_scan(casty)
+            _show_reads_of_start(casty)
             _measure(casty, store, options)
             casty.shut_down()
 
 
-def _wait_for_scan(casty: Casty) -> None:
-    """Waits while the node reads its tables to learn their sizes, which it does once after a start."""
-    for waited in range(0, SCAN_SECONDS, QUIET_SECONDS):
-        read = usage.bytes_read(casty.pids())
-        time.sleep(QUIET_SECONDS)
-        if usage.bytes_read(casty.pids()) - read < 1e6:
-            print(f"After its start, the idle node has read {read / 1e9:.1f} GB in about {waited} s.\n")
-            return
-    print(f"After {SCAN_SECONDS} s, the idle node still reads its files. The figures include that work.\n")
+def _show_reads_of_start(casty: Casty) -> None:
+    time.sleep(IDLE_SECONDS)
+    read = usage.bytes_read(casty.pids())
+    print(f"In its start and {IDLE_SECONDS} idle seconds, the node has read {read / 1e6:.0f} MB.\n")
 
 
 def _measure(casty: Casty, store: Store, options: Options) -> None:

@@ -113,6 +113,9 @@ impl Level {
     /// The level from which the meta group has the audit record, and a node saves its events and charts.
     pub(crate) const AUDIT: u16 = 3;
 
+    /// The level from which a snapshot on a disk has the size of its rows.
+    pub(crate) const TABLE_SIZES: u16 = 3;
+
     /// The level from which a table may have mirrors.
     pub(crate) const MIRRORS: u16 = 3;
 

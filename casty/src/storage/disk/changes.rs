@@ -1,7 +1,6 @@
 //! Applies work to the tables of the file.
 
 use std::ops::{RangeBounds, RangeInclusive};
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
@@ -9,11 +8,12 @@ use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
 use super::checksum::Place;
 use super::point_in_time::Moments;
 use super::rows::{self, Generation, ROWS, RowsTable};
+use super::sizes;
 use super::state::UnsavedRows;
 use super::synced_journal::Backlog;
 use super::tables::{
     BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_FORMAT, KEY_LEVEL, KEY_RECORD,
-    MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotValue, VOTES, VoteValue, extent,
+    MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotPlace, SnapshotValue, VOTES, VoteValue, extent,
     place_of, position, sweep_key, vote,
 };
 use super::work::{Checkpoint, Work};
@@ -236,6 +236,7 @@ impl<'a> Tables<'a> {
 
     fn remove_snapshot(&mut self, group: GroupId) -> Result<Option<(Generation, Buckets)>, StorageError> {
         self.parts.retain_in((group.0, 0)..=(group.0, u32::MAX), |_, _| false)?;
+        self.node.remove(&*sizes::key_of(group))?;
         let before = self.snapshots.remove(group.0)?;
         before.map(|before| Ok(place_of(group, before.value())?.rows())).transpose()
     }
@@ -251,8 +252,16 @@ impl<'a> Tables<'a> {
             self.change_rows(rows)?;
         }
         self.put_snapshot(*group, snapshot, (generation, buckets))?;
+        let sizes = rows.as_ref().and_then(|rows| rows.sizes.lock().clone());
+        if let Some(sizes) = &sizes {
+            sizes.write(&mut self.node, *group, SnapshotPlace { through: snapshot.through, generation, buckets })?;
+        }
         if let Some(ChildGroup { group, end, snapshot, vote }) = child {
-            self.put_snapshot(*group, snapshot, (generation, group.until(*end)))?;
+            let buckets = group.until(*end);
+            self.put_snapshot(*group, snapshot, (generation, buckets))?;
+            if let Some(sizes) = &sizes {
+                sizes.write(&mut self.node, *group, SnapshotPlace { through: snapshot.through, generation, buckets })?;
+            }
             self.apply(&Work::Purge(*group, snapshot.through))?;
             self.apply(&Work::Vote(*group, *vote))?;
             self.must_sync = true;
@@ -296,8 +305,9 @@ impl<'a> Tables<'a> {
                     Some(value) => rows::put(&mut self.rows, rows.generation, key, value)?,
                     None => rows::delete(&mut self.rows, rows.generation, key)?,
                 };
-                let size = |value: Option<usize>| value.map_or(0, |bytes| (key.len() + bytes) as i64);
-                rows.growth.fetch_add(size(value.as_deref().map(<[u8]>::len)) - size(before), Ordering::Relaxed);
+                if let Some(sizes) = &mut *rows.sizes.lock() {
+                    sizes.count(key, before, value.as_deref().map(<[u8]>::len));
+                }
             }
         }
         Ok(())

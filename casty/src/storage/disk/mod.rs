@@ -35,6 +35,7 @@ mod settings;
 #[cfg(feature = "testkit")]
 #[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
 mod simulated;
+mod sizes;
 mod slow_disk;
 mod snapshots;
 mod state;

@@ -8,6 +8,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::free_space::Space;
 use super::point_in_time::MomentReader;
+use super::sizes::Sizes;
 use super::state::{DiskState, DiskTable, Unsaved};
 use super::tables;
 use super::work::{Checkpoint, Work};
@@ -53,8 +54,11 @@ impl DiskSnapshots {
         })?;
         // Rows that the earlier table had begun to receive are useless now.
         stale.into_iter().try_for_each(|generation| self.writer.queue(Work::Sweep(generation), None))?;
-        let new = || (self.writer.new_generation(self.group), self.group.until(BUCKETS));
-        let state = DiskState::open(self.group, place.map_or_else(new, |place| place.rows()), self.writer.clone());
+        let (rows, sizes) = match place {
+            Some(place) => (place.rows(), self.writer.read(|read| Sizes::read(read, self.group, place))?),
+            None => ((self.writer.new_generation(self.group), self.group.until(BUCKETS)), Some(Sizes::EMPTY)),
+        };
+        let state = DiskState::open(self.group, rows, sizes, self.writer.clone());
         newest.table = Some(Arc::downgrade(state.table()));
         Ok(state)
     }

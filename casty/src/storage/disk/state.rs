@@ -4,16 +4,16 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::io;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 
 use super::memory::Charge;
 use super::overlay::OverlayReader;
 use super::point_in_time::MomentReader;
 use super::rows::{self, Generation};
+use super::sizes::{SharedSizes, Sizes};
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::{BUCKETS, Buckets, GroupId, RangeScan, StableMap};
@@ -101,8 +101,8 @@ pub(super) struct DiskTable {
     buckets: Buckets,
     /// If changes in memory belong to buckets that the table has given up: the buckets that it had.
     former: Option<Buckets>,
-    /// The size of its rows in the file when they were measured, and how much they have grown since.
-    size: (Option<u64>, Arc<AtomicI64>),
+    /// The size of its rows in the file.
+    sizes: SharedSizes,
     /// The changes since the table was last frozen. The owner of the table limits them by saving snapshots.
     changes: Changes,
     /// The size in bytes of the keys and values in `changes`.
@@ -146,25 +146,25 @@ pub(super) struct UnsavedRows {
     pub(super) former: Option<Buckets>,
     /// The changes, oldest first.
     pub(super) layers: Vec<Arc<Changes>>,
-    /// Takes the bytes by which the rows in the file grow.
-    pub(super) growth: Arc<AtomicI64>,
+    /// The size of the rows in the file. The writer adds the changes.
+    pub(super) sizes: SharedSizes,
 }
 
 impl UnsavedRows {
     /// Returns the rows of a snapshot that are already in the file.
     pub(super) fn none(generation: Generation, buckets: Buckets) -> Self {
-        Self { generation, buckets, former: None, layers: Vec::new(), growth: Arc::default() }
+        Self { generation, buckets, former: None, layers: Vec::new(), sizes: Arc::default() }
     }
 }
 
 impl DiskState {
     /// Returns a table with rows of a generation, which may have none yet.
-    pub(super) fn open(group: GroupId, (generation, buckets): (Generation, Buckets), writer: Arc<Writer>) -> Self {
+    pub(super) fn open(group: GroupId, (generation, buckets): (Generation, Buckets), sizes: Option<Sizes>, writer: Arc<Writer>) -> Self {
         let table = DiskTable {
             generation,
             buckets,
             former: None,
-            size: Default::default(),
+            sizes: Arc::new(Mutex::new(sizes)),
             changes: Changes::default(),
             bytes: 0,
             charge: writer.memory.row_bytes.charge(0),
@@ -175,18 +175,23 @@ impl DiskState {
         Self { group, writer, table: Arc::new(RwLock::new(table)) }
     }
 
-    /// Reads the rows in the file, and returns their size. Stops above `enough` bytes.
-    fn measure(&self, of: (Generation, Buckets), enough: u64) -> io::Result<u64> {
-        let (none, mut bytes, mut after) = (Generation { number: 0, ..of.0 }, 0, None);
+    /// Reads the rows in the file, and returns their sizes. Snapshots that are saved meanwhile make the result inexact.
+    fn measure(&self, of: (Generation, Buckets)) -> io::Result<Sizes> {
+        let none = Generation { number: 0, ..of.0 };
+        let mut sizes = Sizes::EMPTY;
+        let mut after = None;
         loop {
             let read = |read: &redb::ReadTransaction| {
                 rows::read_after(&read.open_table(rows::ROWS)?, of, none, after.as_deref(), MEASURED_BYTES)
             };
             let (batch, last) = self.writer.read(read)?;
-            (bytes, after) = (bytes + batch.bytes() as u64, last);
-            if after.is_none() || bytes > enough {
-                return Ok(bytes);
+            for (key, value) in batch.build().iter() {
+                sizes.count(key, None, Some(value.len()));
             }
+            if last.is_none() {
+                return Ok(sizes);
+            }
+            after = last;
         }
     }
 }
@@ -333,7 +338,7 @@ impl StateStore for DiskState {
     fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
         self.writer.check_space()?;
         let generation = self.writer.new_generation(self.group);
-        Ok(Box::new(DiskStaged { table: self.table.clone(), writer: self.writer.clone(), generation, adopted: false }))
+        Ok(Box::new(DiskStaged { table: self.table.clone(), writer: self.writer.clone(), generation, sizes: Sizes::EMPTY, adopted: false }))
     }
 
     fn can_split(&self) -> bool {
@@ -345,27 +350,30 @@ impl StateStore for DiskState {
         if !table.changes.is_empty() || !table.layers.is_empty() {
             table.former = table.former.or(Some(table.buckets));
         }
-        (table.buckets.end, table.size) = (end, Default::default());
+        table.buckets.end = end;
         None
     }
 
     fn is_larger_than(&self, bytes: u64) -> io::Result<bool> {
         let table = self.table.read();
-        let (of, (measured, growth), unsaved) = ((table.generation, table.buckets), table.size.clone(), table.bytes);
+        let (generation, buckets) = (table.generation, table.buckets);
+        let sizes = table.sizes.clone();
+        let unsaved = table.bytes;
         drop(table);
         if self.writer.file()?.bytes().is_some_and(|file| file + unsaved <= bytes) {
             return Ok(false);
         }
-        let Some(measured) = measured else {
-            let (growth, measured) = (Arc::default(), self.measure(of, bytes)?);
-            let mut table = self.table.write();
-            if (table.generation, table.buckets) != of {
+        if sizes.lock().is_none() {
+            let measured = self.measure((generation, buckets))?;
+            let table = self.table.read();
+            // The rows that the table has lost meanwhile must not count.
+            if (table.generation, table.buckets) != (generation, buckets) {
                 return Ok(false);
             }
-            table.size = (Some(measured), growth);
-            return Ok(measured > bytes);
-        };
-        Ok((measured + unsaved).saturating_add_signed(growth.load(Ordering::Relaxed)) > bytes)
+            *sizes.lock() = Some(measured);
+        }
+        let saved = sizes.lock().as_ref().map_or(0, |sizes| sizes.sum(buckets));
+        Ok(saved + unsaved > bytes)
     }
 
     #[cfg(any(test, feature = "sim-core"))]
@@ -413,8 +421,8 @@ impl Unsaved {
             .collect();
         // A table that was frozen before its split leaves the other rows to a later snapshot.
         let is_current = table.buckets == self.buckets;
-        let (former, growth) = (table.former.take_if(|_| is_current), table.size.1.clone());
-        Some(UnsavedRows { generation: self.generation, buckets: self.buckets, former, layers, growth })
+        let former = table.former.take_if(|_| is_current);
+        Some(UnsavedRows { generation: self.generation, buckets: self.buckets, former, layers, sizes: table.sizes.clone() })
     }
 
     /// Drops the changes from memory, because they are in the file.
@@ -459,6 +467,7 @@ struct DiskStaged {
     table: Arc<RwLock<DiskTable>>,
     writer: Arc<Writer>,
     generation: Generation,
+    sizes: Sizes,
     adopted: bool,
 }
 
@@ -469,13 +478,19 @@ impl StagedRows for DiskStaged {
 
     fn put(&mut self, rows: RowBatch, done: Flushed) -> io::Result<()> {
         self.writer.check_space()?;
+        for (key, value) in rows.iter() {
+            self.sizes.count(key, None, Some(value.len()));
+        }
         self.writer.queue(Work::Stage(self.generation, rows), Some(done))
     }
 
     fn adopt(mut self: Box<Self>) -> io::Result<()> {
         self.writer.check()?;
         let mut table = self.table.write();
-        (table.generation, table.buckets.end, table.size) = (self.generation, BUCKETS, Default::default());
+        table.generation = self.generation;
+        table.buckets.end = BUCKETS;
+        // A snapshot of the earlier rows may still count into the earlier sizes.
+        table.sizes = Arc::new(Mutex::new(Some(self.sizes.clone())));
         table.former = None;
         table.changes = Changes::default();
         table.bytes = 0;

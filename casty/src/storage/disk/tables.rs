@@ -174,7 +174,13 @@ fn epoch_in(node: &impl ReadableTable<&'static str, &'static [u8]>, key: &str) -
 
 /// Returns the level of the stored data, and the first release that reads it.
 pub(super) fn read_level(read: &ReadTransaction) -> Result<Option<(u16, String)>, redb::Error> {
-    let Some(level) = read.open_table(NODE)?.get(KEY_LEVEL)? else { return Ok(None) };
+    Ok(level_in(&read.open_table(NODE)?)?)
+}
+
+pub(super) fn level_in(
+    node: &impl ReadableTable<&'static str, &'static [u8]>,
+) -> Result<Option<(u16, String)>, StorageError> {
+    let Some(level) = node.get(KEY_LEVEL)? else { return Ok(None) };
     let invalid = || StorageError::Corrupted("its level is invalid".to_owned());
     let (number, release) = Place::Node(KEY_LEVEL).open(level.value())?.split_first_chunk().ok_or_else(invalid)?;
     let release = String::from_utf8(release.to_vec()).map_err(|_| invalid())?;

@@ -10,6 +10,7 @@ mod reopening;
 mod rewrite;
 mod rows;
 mod salvage;
+mod sizes;
 mod splits;
 mod staged;
 mod synced_journal;
