@@ -13,8 +13,8 @@ use super::state::UnsavedRows;
 use super::synced_journal::Backlog;
 use super::tables::{
     BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_FORMAT, KEY_LEVEL, KEY_RECORD,
-    MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotPlace, SnapshotValue, VOTES, VoteValue, extent,
-    place_of, position, sweep_key, vote,
+    MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotPlace, SnapshotValue, VOTES,
+    VoteValue, extent, place_of, position, sweep_key, vote,
 };
 use super::work::{Checkpoint, Work};
 use crate::base::{Buckets, GroupId};
@@ -260,7 +260,11 @@ impl<'a> Tables<'a> {
             let buckets = group.until(*end);
             self.put_snapshot(*group, snapshot, (generation, buckets))?;
             if let Some(sizes) = &sizes {
-                sizes.write(&mut self.node, *group, SnapshotPlace { through: snapshot.through, generation, buckets })?;
+                sizes.write(
+                    &mut self.node,
+                    *group,
+                    SnapshotPlace { through: snapshot.through, generation, buckets },
+                )?;
             }
             self.apply(&Work::Purge(*group, snapshot.through))?;
             self.apply(&Work::Vote(*group, *vote))?;

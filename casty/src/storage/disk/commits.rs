@@ -284,6 +284,7 @@ impl StoreFile {
             let must_sync = tables.must_sync();
             drop(tables);
             commit(write, must_sync)?;
+            self.database().rows.committed();
             Ok(follow_up)
         })
     }

@@ -13,6 +13,7 @@ use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
 use super::commits::Journal;
+use super::current_rows::CurrentRows;
 use super::delayed_sync::DelayedSync;
 use super::frames::JOURNAL;
 use super::free_space::{FreeSpace, Space};
@@ -22,6 +23,7 @@ use super::lock::FolderLock;
 use super::point_in_time::Moments;
 use super::read_only::ReadOnlyFile;
 use super::read_pace::ReadPace;
+use super::rows::RowsView;
 use super::tables::{self, FORMAT_WITH_LEVEL, Owner};
 use super::unsynced::{self, LastRun, Marker};
 use super::{DiskSettings, Fsync, Identity, StoreError};
@@ -38,9 +40,17 @@ const SIGNATURE: &[u8] = b"redb";
 
 /// A file that redb has opened.
 pub(super) struct OpenDatabase {
+    // Dropped before the database, which closes its file only without open reads.
+    pub(super) rows: CurrentRows,
     pub(super) database: Database,
     /// Whether it is the file of the node, and neither an unfinished copy nor a replaced file.
     pub(super) is_current: Arc<AtomicBool>,
+}
+
+impl OpenDatabase {
+    pub(super) fn new(database: Database, is_current: Arc<AtomicBool>) -> Self {
+        Self { rows: CurrentRows::default(), database, is_current }
+    }
 }
 
 /// The open file.
@@ -160,7 +170,7 @@ impl StoreFile {
         let moments = Moments::default();
         let store = Self {
             path,
-            database: RwLock::new(Arc::new(OpenDatabase { database, is_current })),
+            database: RwLock::new(Arc::new(OpenDatabase::new(database, is_current))),
             cache_bytes: settings.cache_bytes,
             writing: Mutex::default(),
             rewriting: Mutex::default(),
@@ -213,7 +223,7 @@ impl StoreFile {
         })?;
         let store = Self {
             path,
-            database: RwLock::new(Arc::new(OpenDatabase { database, is_current: Arc::default() })),
+            database: RwLock::new(Arc::new(OpenDatabase::new(database, Arc::default()))),
             cache_bytes: DiskSettings::default().cache_bytes,
             writing: Mutex::default(),
             rewriting: Mutex::default(),
@@ -289,6 +299,12 @@ impl StoreFile {
         read: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error>,
     ) -> Result<T, StoreError> {
         self.guarded(|database| read(&database.begin_read()?))
+    }
+
+    /// Reads durable rows.
+    pub(super) fn read_rows<T>(&self, read: impl FnOnce(&RowsView) -> Result<T, redb::Error>) -> Result<T, StoreError> {
+        let open = self.database();
+        guarded(&self.path, || read(&*open.rows.view(&open.database)?))
     }
 
     /// Reads the file as of one point in time: `begin` and `read` see the same data. Nothing is written while `begin` runs.

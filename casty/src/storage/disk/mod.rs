@@ -7,6 +7,7 @@ mod checksum;
 mod cluster_file;
 mod commits;
 mod copies;
+mod current_rows;
 mod delayed_sync;
 mod error;
 mod file;

@@ -4,10 +4,9 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use redb::ReadTransaction;
 
 use super::OfflineFile;
-use super::rows::{self, Generation};
+use super::rows::{self, Generation, RowsView};
 use super::tables;
 use crate::base::{Buckets, GroupId, RangeScan};
 use crate::storage::{Change, FrozenRows, KeyScan, StagedRows, StateStore};
@@ -27,22 +26,22 @@ impl OfflineFile {
 }
 
 impl OfflineTable {
-    fn read<T>(&self, read: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error>) -> io::Result<T> {
-        Ok(self.file.store.read(read)?)
+    fn read<T>(&self, read: impl FnOnce(&RowsView) -> Result<T, redb::Error>) -> io::Result<T> {
+        Ok(self.file.store.read_rows(read)?)
     }
 }
 
 impl StateStore for OfflineTable {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.read(|read| rows::get(read, self.place.0, key))
+        self.read(|view| rows::get(view, self.place.0, key))
     }
 
     fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
-        self.read(|read| rows::scan(read, self.place.0, scan, &|_| false))
+        self.read(|view| rows::scan(view, self.place.0, scan, &|_| false))
     }
 
     fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
-        self.read(|read| rows::range(read, self.place, scan))
+        self.read(|view| rows::range(view, self.place, scan))
     }
 
     fn write(&self, _: &[Change<'_>]) -> io::Result<()> {

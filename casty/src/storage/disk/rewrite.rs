@@ -167,7 +167,7 @@ impl<'a> Rewrite<'a> {
         let file =
             PatientFile::new(backend, self.file.full_disk.clone(), self.file.read_pace.clone(), is_current.clone());
         let open = || Ok(Database::builder().set_cache_size(self.file.cache_bytes).create_with_backend(file)?);
-        Ok(OpenDatabase { database: guarded(&self.path, open)?, is_current })
+        Ok(OpenDatabase::new(guarded(&self.path, open)?, is_current))
     }
 
     /// Takes a lock of the writer. Fails if the writer waits for space meanwhile, because the copy may have taken that space.
@@ -262,10 +262,11 @@ impl Drop for Rewrite<'_> {
 
 /// Reads as many of these rows as one transaction copies.
 fn read_first(read: &ReadTransaction, addresses: &BTreeSet<RowAddress>) -> Result<Vec<AddressedRow>, redb::Error> {
+    let view = read.open_table(ROWS)?;
     let mut rows = Vec::new();
     let mut bytes = 0;
     for (generation, key) in addresses {
-        let value = rows::get(read, *generation, key)?;
+        let value = rows::get(&view, *generation, key)?;
         bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
         rows.push(((*generation, key.clone()), value));
         if bytes >= BYTES_AT_ONCE {

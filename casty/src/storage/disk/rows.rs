@@ -62,8 +62,8 @@ impl Generation {
     }
 }
 
-pub(super) fn get(read: &ReadTransaction, of: Generation, key: &[u8]) -> Result<Option<Bytes>, redb::Error> {
-    let Some(row) = read.open_table(ROWS)?.get(of.key(key))? else { return Ok(None) };
+pub(super) fn get(view: &RowsView, of: Generation, key: &[u8]) -> Result<Option<Bytes>, redb::Error> {
+    let Some(row) = view.get(of.key(key))? else { return Ok(None) };
     Ok(Some(Bytes::copy_from_slice(value(of, key, row.value())?)))
 }
 
@@ -177,13 +177,13 @@ pub(super) fn each(
 
 /// Offers `scan` the rows of a generation that it covers, except for those that have changed since.
 pub(super) fn scan(
-    read: &ReadTransaction,
+    view: &RowsView,
     of: Generation,
     scan: &mut KeyScan,
     has_changed: &dyn Fn(&[u8]) -> bool,
 ) -> Result<(), redb::Error> {
     let mut bytes = 0;
-    for row in read.open_table(ROWS)?.range(of.key(scan.start())..of.end())? {
+    for row in view.range(of.key(scan.start())..of.end())? {
         let (key, row) = row?;
         let ((_, _, key), row) = (key.value(), row.value());
         if !scan.covers(key) {
@@ -203,7 +203,7 @@ pub(super) fn scan(
 
 /// Offers `scan` the rows of a generation in its range. Those of other buckets count as removed rows.
 pub(super) fn range(
-    read: &ReadTransaction,
+    view: &RowsView,
     (of, buckets): (Generation, Buckets),
     scan: &mut RangeScan,
 ) -> Result<(), redb::Error> {
@@ -212,7 +212,7 @@ pub(super) fn range(
         return Ok(());
     }
     let end = span.until.as_deref().map_or(of.end(), |until| of.key(until));
-    let mut rows = read.open_table(ROWS)?.range(of.key(&span.from)..end)?;
+    let mut rows = view.range(of.key(&span.from)..end)?;
     while let Some(row) = if scan.direction() == Direction::Up { rows.next() } else { rows.next_back() } {
         let (key, row) = row?;
         let (_, _, key) = key.value();

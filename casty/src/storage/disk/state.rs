@@ -159,7 +159,12 @@ impl UnsavedRows {
 
 impl DiskState {
     /// Returns a table with rows of a generation, which may have none yet.
-    pub(super) fn open(group: GroupId, (generation, buckets): (Generation, Buckets), sizes: Option<Sizes>, writer: Arc<Writer>) -> Self {
+    pub(super) fn open(
+        group: GroupId,
+        (generation, buckets): (Generation, Buckets),
+        sizes: Option<Sizes>,
+        writer: Arc<Writer>,
+    ) -> Self {
         let table = DiskTable {
             generation,
             buckets,
@@ -181,10 +186,8 @@ impl DiskState {
         let mut sizes = Sizes::EMPTY;
         let mut after = None;
         loop {
-            let read = |read: &redb::ReadTransaction| {
-                rows::read_after(&read.open_table(rows::ROWS)?, of, none, after.as_deref(), MEASURED_BYTES)
-            };
-            let (batch, last) = self.writer.read(read)?;
+            let (batch, last) =
+                self.writer.read_rows(|view| rows::read_after(view, of, none, after.as_deref(), MEASURED_BYTES))?;
             for (key, value) in batch.build().iter() {
                 sizes.count(key, None, Some(value.len()));
             }
@@ -237,7 +240,7 @@ impl StateStore for DiskState {
             // Changes leave the memory only after the file has them, so the file is read last. Writers need not wait for that.
             let generation = table.generation;
             drop(table);
-            let value = self.writer.read(|read| rows::get(read, generation, key))?;
+            let value = self.writer.read_rows(|view| rows::get(view, generation, key))?;
             // If a snapshot has replaced the rows meanwhile, a sweep may have removed this one.
             if self.table.read().generation == generation {
                 return Ok(value);
@@ -296,7 +299,7 @@ impl StateStore for DiskState {
         drop(table);
         layers.iter().for_each(|changes| changes.scan(scan, &mut changed));
         let scan = RefCell::new(scan);
-        self.writer.read(|read| rows::scan(read, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
+        self.writer.read_rows(|view| rows::scan(view, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
     }
 
     fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
@@ -310,7 +313,7 @@ impl StateStore for DiskState {
         }
         drop(table);
         let scan = RefCell::new(scan);
-        self.writer.read(|read| rows::range(read, of, &mut scan.borrow_mut()))
+        self.writer.read_rows(|view| rows::range(view, of, &mut scan.borrow_mut()))
     }
 
     fn freeze(&self) -> io::Result<FrozenRows> {
@@ -338,7 +341,13 @@ impl StateStore for DiskState {
     fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
         self.writer.check_space()?;
         let generation = self.writer.new_generation(self.group);
-        Ok(Box::new(DiskStaged { table: self.table.clone(), writer: self.writer.clone(), generation, sizes: Sizes::EMPTY, adopted: false }))
+        Ok(Box::new(DiskStaged {
+            table: self.table.clone(),
+            writer: self.writer.clone(),
+            generation,
+            sizes: Sizes::EMPTY,
+            adopted: false,
+        }))
     }
 
     fn can_split(&self) -> bool {
@@ -422,7 +431,13 @@ impl Unsaved {
         // A table that was frozen before its split leaves the other rows to a later snapshot.
         let is_current = table.buckets == self.buckets;
         let former = table.former.take_if(|_| is_current);
-        Some(UnsavedRows { generation: self.generation, buckets: self.buckets, former, layers, sizes: table.sizes.clone() })
+        Some(UnsavedRows {
+            generation: self.generation,
+            buckets: self.buckets,
+            former,
+            layers,
+            sizes: table.sizes.clone(),
+        })
     }
 
     /// Drops the changes from memory, because they are in the file.

@@ -20,7 +20,7 @@ use super::memory::Memory;
 use super::meters::Meters;
 use super::pace::Pace;
 use super::read_ahead::ReadAhead;
-use super::rows::Generation;
+use super::rows::{Generation, RowsView};
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
@@ -164,6 +164,11 @@ impl Writer {
     /// Reads durable data.
     pub(super) fn read<T>(&self, read: impl Fn(&ReadTransaction) -> Result<T, redb::Error>) -> io::Result<T> {
         self.read_file(|file| file.read(&read))
+    }
+
+    /// Reads like [`read`](Self::read), but only rows.
+    pub(super) fn read_rows<T>(&self, read: impl Fn(&RowsView) -> Result<T, redb::Error>) -> io::Result<T> {
+        self.read_file(|file| file.read_rows(&read))
     }
 
     /// Reads like [`read`](Self::read), with any method of the file.
