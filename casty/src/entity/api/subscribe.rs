@@ -255,23 +255,30 @@ impl Feed {
                 {
                 }
             };
-            tokio::select! {
+            let is_notified = tokio::select! {
                 biased;
-                () = self.changed.notified() => {}
-                () = async { drop(demand.wait_for(|demand| demand.needed > demand.begun).await) } => {}
-                () = may_have_missed => {}
-                () = sleep_until(look_at) => {}
-            }
-            contact = router.contact_at(path.home);
-            let watch = Watch { feed, last: noted, next: noted + 1 };
-            let is_unchanged = match question {
-                Question::Message(..) => region.order::<bool>(WATCH, &watch).await,
-                Question::Run(run, _) => region.order::<bool>(WATCH_RUN, &(watch, *run)).await,
+                () = self.changed.notified() => true,
+                () = async { drop(demand.wait_for(|demand| demand.needed > demand.begun).await) } => false,
+                () = may_have_missed => false,
+                () = sleep_until(look_at) => false,
             };
-            // After an error, the region may make the note after the read. Then that note must not count.
-            noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
-            let renewal = router.env().idle_period(RENEWAL_PERIOD);
-            look_at = Instant::now() + if is_unchanged.is_ok() { renewal } else { POLL_PERIOD };
+            let is_unchanged = if is_notified && matches!(question, Question::Run(..)) {
+                // The run has most likely ended, and then needs no further note. Otherwise the next round makes one at once.
+                look_at = Instant::now();
+                Ok(false)
+            } else {
+                contact = router.contact_at(path.home);
+                let watch = Watch { feed, last: noted, next: noted + 1 };
+                let is_unchanged = match question {
+                    Question::Message(..) => region.order::<bool>(WATCH, &watch).await,
+                    Question::Run(run, _) => region.order::<bool>(WATCH_RUN, &(watch, *run)).await,
+                };
+                // After an error, the region may make the note after the read. Then that note must not count.
+                noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
+                let renewal = router.env().idle_period(RENEWAL_PERIOD);
+                look_at = Instant::now() + if is_unchanged.is_ok() { renewal } else { POLL_PERIOD };
+                is_unchanged
+            };
             let mut round = None;
             self.demand.send_modify(|demand| {
                 if is_unchanged != Ok(true) || demand.needed > demand.begun {

@@ -10,6 +10,8 @@ const PREFIX: &str = "\0";
 /// The number of hexadecimal digits in a key.
 const DIGITS: usize = 32;
 
+const HEX: &[u8; 16] = b"0123456789abcdef";
+
 /// Tells a run from all others of its entity. The keys of one flow rise in the order in which their runs have begun.
 ///
 /// A key has the time of its beginning, so no run after a restore gets the key of a lost one.
@@ -40,7 +42,15 @@ impl RunKey {
 
     /// Returns the name of the run's row in each space.
     pub(crate) fn name(self) -> String {
-        format!("{PREFIX}{self}")
+        // Each record of a run needs several names, and `format!` writes its padding one character at a time.
+        let bits = u128::from(self.0) << 96 | u128::from(self.1) << 32 | u128::from(self.2);
+        let mut name = String::with_capacity(PREFIX.len() + DIGITS);
+        name.push_str(PREFIX);
+        for byte in bits.to_be_bytes() {
+            name.push(char::from(HEX[usize::from(byte >> 4)]));
+            name.push(char::from(HEX[usize::from(byte & 15)]));
+        }
+        name
     }
 
     /// Returns the key in the name of a row, if that is the row of a run.
@@ -86,6 +96,7 @@ mod tests {
         let first = queue.next(5_000, 9);
         let second = first.next(1_000, 2);
         assert_eq!(first.name(), "\u{0}00000007000000001388000000000009");
+        assert_eq!(RunKey(u32::MAX, 0xabc, 1).name(), format!("\0{}", RunKey(u32::MAX, 0xabc, 1)));
         assert!(queue.name() < first.name() && first.name() < second.name());
         assert_eq!(RunKey::of_name(second.name().as_bytes()), Some(second));
         for other in [queue.name(), first.to_string(), format!("\0+{}", &first.to_string()[1..]), "\0".to_owned()] {
