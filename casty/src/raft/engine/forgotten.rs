@@ -8,12 +8,17 @@
 //! - **If there is no leader, all other voters** say how far their logs go. A committed entry was acknowledged by a majority, so at least
 //!   one other voter has it, and the earlier log counts as long as the longest of these. Only if a majority of the machines stopped at the
 //!   same time can acknowledged entries be missing. The group then continues from the most recent log.
+//!
+//! An answer may include entries that its sender has not synced, and loses later. A node that waited for them would never vote again. So it
+//! keeps asking, and stores the result only when its own log goes as far.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
@@ -47,6 +52,14 @@ pub(super) struct LogEnd {
     pub(super) leads: Option<u64>,
     /// Whether its machine stopped before the latest entries were synced.
     pub(super) doubts: bool,
+}
+
+/// What the answers of the other replicas say about the earlier log.
+struct Conclusion {
+    /// It has had no committed entry after this one.
+    end: LogPosition,
+    /// Whether most voters have doubts, so that committed entries may be gone.
+    may_lack_writes: bool,
 }
 
 impl Forgotten {
@@ -100,24 +113,58 @@ impl Engine {
 
     /// Finds out how far the earlier log can have gone, if this is unknown.
     pub(super) async fn recall(self, mesh: Arc<Mesh>, log: Arc<dyn LogStore>) {
-        while self.lacks_forgotten_entries()
-            && let Some(end) = self.forgotten.end().filter(|end| end.is_unknown())
-        {
-            let Some(ends) = self.core.unless_closed(self.ask_replicas(&mesh)).await else { return };
-            if let Some(known) = self.conclude(&*log, end, &ends) {
-                // If this fails, the group stops, or the next start asks again.
-                drop(log.set_forgotten(known, Box::new(|_| {})));
-                self.forgotten.end.send_replace(Some(known));
-                return;
+        let Some(unknown) = self.forgotten.end().filter(|end| end.is_unknown()) else { return };
+        let mut voters = Vec::new();
+        let mut known = None;
+        while self.lacks_forgotten_entries() {
+            // After the first result, the log fills again, and may name voters of long ago.
+            if known.is_none() {
+                voters = self.voter_sets();
             }
+            let Some(ends) = self.core.unless_closed(self.ask_replicas(&mesh, &voters)).await else { return };
+            // No result lacks a committed entry, so the lowest one holds.
+            if let Some(found) = self.conclude(&*log, unknown, &voters, &ends)
+                && known.is_none_or(|known| found.end < known)
+            {
+                if found.may_lack_writes {
+                    tracing::error!(
+                        group = %self.group,
+                        "most replicas may lack their latest writes, after a loss of power or damage on a disk; the group continues from the \
+                         most recent replica, and the last acknowledged changes may be missing"
+                    );
+                }
+                known = Some(found.end);
+                self.forgotten.end.send_replace(known);
+            }
+            let has_news = async {
+                tokio::select! {
+                    biased;
+                    () = self.forgotten.has_refused.notified() => {}
+                    () = self.has_forgotten_entries_again() => {}
+                }
+            };
             // The wait also ends after this time.
-            drop(timeout(ASK_PERIOD, self.forgotten.has_refused.notified()).await);
+            drop(timeout(ASK_PERIOD, has_news).await);
+        }
+        if let Some(known) = known.filter(|_| !self.core.is_closed()) {
+            // If this fails, the group stops, or the next start asks again.
+            drop(log.set_forgotten(known, Box::new(|_| {})));
+        }
+    }
+
+    /// Waits until the log goes as far as the earlier one. Waits without end if the group stops.
+    async fn has_forgotten_entries_again(&self) {
+        let mut metrics = self.core.raft.data_metrics();
+        while self.lacks_forgotten_entries() {
+            if metrics.changed().await.is_err() {
+                return pending().await;
+            }
         }
     }
 
     /// Asks the other voters and the leader how far their logs go.
-    async fn ask_replicas(&self, mesh: &Mesh) -> Vec<(NodeKey, LogEnd)> {
-        let mut others: BTreeSet<NodeKey> = self.voter_sets().into_iter().flatten().collect_tree();
+    async fn ask_replicas(&self, mesh: &Mesh, voters: &[BTreeSet<NodeKey>]) -> Vec<(NodeKey, LogEnd)> {
+        let mut others: BTreeSet<NodeKey> = voters.iter().flatten().copied().collect_tree();
         others.extend(*self.forgotten.refused.lock());
         others.remove(&self.me);
         let ask = async |node| match mesh.ask(node, self.group, Request::LogEnd, mesh.settings.election_max).await {
@@ -132,29 +179,27 @@ impl Engine {
     }
 
     /// Returns how far the earlier log can have gone, if these answers tell it. It ended in the term of `end`.
-    fn conclude(&self, log: &dyn LogStore, end: LogPosition, ends: &[(NodeKey, LogEnd)]) -> Option<LogPosition> {
+    fn conclude(
+        &self,
+        log: &dyn LogStore,
+        end: LogPosition,
+        sets: &[BTreeSet<NodeKey>],
+        ends: &[(NodeKey, LogEnd)],
+    ) -> Option<Conclusion> {
         let own = log.bounds().ok()?.last;
         let position = |last: Option<(u64, u64)>| last.map(|(term, index)| LogPosition { term, index });
         if let Some((_, leader)) = ends.iter().find(|(_, other)| other.leads.is_some_and(|term| term >= end.term)) {
-            return position(leader.last);
+            return Some(Conclusion { end: position(leader.last)?, may_lack_writes: false });
         }
-        let sets = self.voter_sets();
         let answered = |voter: &NodeKey| *voter == self.me || ends.iter().any(|(node, _)| node == voter);
         if sets.iter().all(BTreeSet::is_empty) || !sets.iter().flatten().all(answered) {
             return None;
         }
-        let longest = ends.iter().map(|(_, end)| position(end.last)).chain([own]).max().flatten();
+        let longest = ends.iter().map(|(_, end)| position(end.last)).chain([own]).max().flatten()?;
         let doubts =
             |voter: &&NodeKey| **voter == self.me || ends.iter().any(|(node, end)| node == *voter && end.doubts);
-        let is_lost = sets.iter().any(|set| set.iter().filter(doubts).count() * 2 > set.len());
         // The replica with the longest log may have lost nothing, or may conclude after the others have no doubts any more.
-        if is_lost {
-            tracing::error!(
-                group = %self.group,
-                "most replicas may lack their latest writes, after a loss of power or damage on a disk; the group continues from the \
-                 most recent replica, and the last acknowledged changes may be missing"
-            );
-        }
-        longest
+        let may_lack_writes = sets.iter().any(|set| set.iter().filter(doubts).count() * 2 > set.len());
+        Some(Conclusion { end: longest, may_lack_writes })
     }
 }

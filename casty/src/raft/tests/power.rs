@@ -121,6 +121,37 @@ async fn an_error_reports_the_loss_although_the_most_recent_replica_has_lost_not
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_voter_does_not_wait_for_entries_that_the_other_one_has_named_and_then_lost() {
+    for restarts in [false, true] {
+        let mut cluster = Cluster::new(2, RaftSettings::default()).await;
+        let (first, _) = cluster.leader().await;
+        let second = 1 - first;
+        cluster.write(first, 0..10).await;
+        lose_power(&mut cluster, first, 3).await;
+        cluster.rejoin(first);
+        let mut looks = tokio::time::interval(Duration::from_millis(1));
+        let learns = async {
+            while cluster.nodes[first].group.engine().has_doubts() {
+                looks.tick().await;
+            }
+        };
+        soon("the first voter learns how far the other log goes", learns).await;
+        assert!(cluster.nodes[first].group.abstains(|_| false), "it has the entries again");
+
+        restart(&mut cluster, second, 2, |_| LogPosition::default()).await;
+        if restarts {
+            let stored = cluster.nodes[first].log.forgotten().unwrap().unwrap();
+            restart(&mut cluster, first, 0, |_| stored).await;
+        }
+        cluster.net.join(key(first), key(second));
+        let (leader, _) = soon("a leader is elected", cluster.leader()).await;
+        cluster.write(leader, 8..9).await;
+        assert_eq!(cluster.nodes[leader].record.commands(), (0..9).map(command).collect::<Vec<_>>());
+        cluster.shutdown().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_single_voter_continues_with_what_it_has() {
     let mut cluster = Cluster::new(1, RaftSettings::default()).await;
     cluster.leader().await;
