@@ -24,8 +24,8 @@ mod with_a_star {
         }
 
         #[message]
-        fn tint(&self, tint: Box<Tint>) -> u8 {
-            tint.0
+        fn tint(&self, tint: Option<Tint>) -> u8 {
+            tint.map_or(0, |tint| tint.0)
         }
 
         #[message]
@@ -39,7 +39,7 @@ mod with_a_star {
         let system = ActorSystem::new("orders");
         let order = system.spawn(Order::default()).await?;
         assert_eq!(order.ask(Status).await?, Status::Open);
-        assert_eq!(order.tint(Box::new(Tint(1))).await?, 1);
+        assert_eq!(order.tint(Some(Tint(1))).await?, 1);
         assert_eq!(order.ask(order_msg::Weight).await?.0, 2);
         Ok(())
     }
