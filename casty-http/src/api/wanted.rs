@@ -7,7 +7,7 @@ use serde::de::{self, DeserializeOwned, Deserializer, Visitor};
 /// The most newtypes and options around a value. A type that contains itself has no end of them.
 const WRAPPERS_MAX: u8 = 32;
 
-/// What a type asks for first. It is the error with which the [`Probe`] ends.
+/// The first request of a type to its deserializer. It is the error with which the [`Probe`] ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{self:?}")]
 pub(super) enum Wanted {

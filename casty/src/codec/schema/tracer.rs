@@ -380,7 +380,10 @@ impl Tracer {
 
     /// Notes that the current value has accepted the [next tag](Self::next_tag), as an identifier with this Rust type and discriminant.
     pub(super) fn count_tag(&mut self, rust_name: &str, discriminant: u64) {
-        let Some(frame) = self.frames.last().filter(|_| rust_name.ends_with("::__Field")) else { return };
+        if !rust_name.ends_with("::__Field") {
+            return;
+        }
+        let Some(frame) = self.frames.last() else { return };
         // An enum with `#[serde(other)]` takes each further index for its last variant.
         if self.progress[frame.slot].last_tag.replace(discriminant) != Some(discriminant) {
             *self.nodes[frame.slot].tags.get_or_insert(0) += 1;

@@ -54,7 +54,7 @@ pub(super) struct LogEnd {
     pub(super) doubts: bool,
 }
 
-/// What the answers of the other replicas say about the earlier log.
+/// The extent of the earlier log, according to the other replicas.
 struct Conclusion {
     /// It has had no committed entry after this one.
     end: LogPosition,
@@ -146,7 +146,9 @@ impl Engine {
             // The wait also ends after this time.
             drop(timeout(ASK_PERIOD, has_news).await);
         }
-        if let Some(known) = known.filter(|_| !self.core.is_closed()) {
+        if let Some(known) = known
+            && !self.core.is_closed()
+        {
             // If this fails, the group stops, or the next start asks again.
             drop(log.set_forgotten(known, Box::new(|_| {})));
         }

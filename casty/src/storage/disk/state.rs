@@ -365,7 +365,8 @@ impl StateStore for DiskState {
 
     fn is_larger_than(&self, bytes: u64) -> io::Result<bool> {
         let table = self.table.read();
-        let (generation, buckets) = (table.generation, table.buckets);
+        let generation = table.generation;
+        let buckets = table.buckets;
         let sizes = table.sizes.clone();
         let unsaved = table.bytes;
         drop(table);

@@ -20,7 +20,8 @@ const ROW_BYTES: u64 = 100;
 /// Returns a store with a saved table of [`ROWS`] rows, some of which were replaced and deleted on the way.
 fn filled(disk: &FaultyDisk, folder: &Path, level: u16) -> (DiskStores, Box<dyn StateStore>) {
     let stores = disk.open_at(folder, level);
-    let (log, state) = (stores.log(GROUP).unwrap(), stores.state(GROUP).unwrap());
+    let log = stores.log(GROUP).unwrap();
+    let state = stores.state(GROUP).unwrap();
     put(&*state, 0..ROWS + 1, b"earlier");
     save_durably(&log, &*state, 1);
     put(&*state, 0..ROWS, &VALUE);
@@ -37,7 +38,8 @@ fn assert_size(state: &dyn StateStore, bytes: u64) {
 
 #[test]
 fn a_start_knows_the_size_of_a_table_without_reading_its_rows() {
-    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
     drop(filled(&disk, folder.path(), Level::TABLE_SIZES));
 
     let stores = disk.open(folder.path());
@@ -49,7 +51,8 @@ fn a_start_knows_the_size_of_a_table_without_reading_its_rows() {
 #[test]
 fn both_halves_of_a_split_know_their_sizes_without_reading_their_rows() {
     const CHILD: GroupId = GroupId(0x8040);
-    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
     let (stores, state) = filled(&disk, folder.path(), Level::TABLE_SIZES);
     // The split saves these rows of both halves.
     put(&*state, ROWS..2 * ROWS, &VALUE);
@@ -60,7 +63,8 @@ fn both_halves_of_a_split_know_their_sizes_without_reading_their_rows() {
     drop((state, stores));
 
     let stores = disk.open(folder.path());
-    let (lower, upper) = (stores.state(GROUP).unwrap(), stores.state(CHILD).unwrap());
+    let lower = stores.state(GROUP).unwrap();
+    let upper = stores.state(CHILD).unwrap();
     disk.fail_reads();
     let lower_rows = (0..2 * ROWS).filter(|number| owns(GROUP.until(64), &key(*number))).count() as u64;
     assert_size(&*lower, lower_rows * ROW_BYTES);
@@ -69,7 +73,8 @@ fn both_halves_of_a_split_know_their_sizes_without_reading_their_rows() {
 
 #[test]
 fn rows_from_another_node_replace_the_size() {
-    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
     let (_stores, state) = filled(&disk, folder.path(), Level::TABLE_SIZES);
     let mut batch = RowBatch::builder();
     for number in 0..10 {
@@ -83,7 +88,8 @@ fn rows_from_another_node_replace_the_size() {
 
 #[test]
 fn an_earlier_level_stores_no_sizes() {
-    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
     drop(filled(&disk, folder.path(), Level::TABLE_SIZES - 1));
 
     let stores = disk.open(folder.path());
@@ -94,11 +100,13 @@ fn an_earlier_level_stores_no_sizes() {
 
 #[test]
 fn a_table_of_an_earlier_level_is_measured_until_a_snapshot_has_its_size() {
-    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
     drop(filled(&disk, folder.path(), Level::TABLE_SIZES - 1));
 
     let stores = disk.open_at(folder.path(), Level::TABLE_SIZES);
-    let (log, state) = (stores.log(GROUP).unwrap(), stores.state(GROUP).unwrap());
+    let log = stores.log(GROUP).unwrap();
+    let state = stores.state(GROUP).unwrap();
     assert_size(&*state, ROWS * ROW_BYTES);
     put(&*state, ROWS..ROWS + 1, &VALUE);
     save_durably(&log, &*state, 3);
