@@ -283,8 +283,7 @@ impl StoreFile {
             let follow_up = change(&mut tables)?;
             let must_sync = tables.must_sync();
             drop(tables);
-            commit(write, must_sync)?;
-            self.database().rows.committed();
+            self.database().rows.commit(|| commit(write, must_sync))?;
             Ok(follow_up)
         })
     }

@@ -13,11 +13,12 @@ pub(super) struct CurrentRows(Mutex<Shared>);
 #[derive(Default)]
 struct Shared {
     commits: u64,
+    is_committing: bool,
     view: Option<Arc<RowsView>>,
 }
 
 impl CurrentRows {
-    /// Returns a view with all commits that have been [reported](Self::committed).
+    /// Returns a view with all commits that any other read has seen.
     pub(super) fn view(&self, database: &Database) -> Result<Arc<RowsView>, redb::Error> {
         self.shared_or(&|| Ok(database.begin_read()?.open_table(ROWS)?))
     }
@@ -32,18 +33,24 @@ impl CurrentRows {
         drop(shared);
         let view = Arc::new(open()?);
         let mut shared = self.0.lock();
-        // The view may lack a commit that has ended meanwhile. Only this read has begun before that commit.
-        if shared.commits == commits {
+        // The view may lack a commit that is under way, or has ended meanwhile. Only this read has begun before that commit's end.
+        if shared.commits == commits && !shared.is_committing {
             shared.view = Some(view.clone());
         }
         Ok(view)
     }
 
-    /// Ends the shared view after a commit. This has to happen before the changes of that commit leave the memory.
-    pub(super) fn committed(&self) {
+    /// Runs a commit. Meanwhile no view is shared, because a read of another table can see the commit before it returns.
+    pub(super) fn commit<T>(&self, commit: impl FnOnce() -> T) -> T {
         let mut shared = self.0.lock();
-        shared.commits += 1;
+        shared.is_committing = true;
         shared.view = None;
+        drop(shared);
+        let result = commit();
+        let mut shared = self.0.lock();
+        shared.is_committing = false;
+        shared.commits += 1;
+        result
     }
 }
 
@@ -61,12 +68,12 @@ mod tests {
     fn a_view_is_shared_until_a_commit_and_never_if_one_has_overtaken_it() {
         let database = Database::builder().create_with_backend(InMemoryBackend::new()).unwrap();
         let current = CurrentRows::default();
-        let put = |value: &[u8]| {
+        let store = |value: &[u8]| {
             let write = database.begin_write().unwrap();
             rows::put(&mut write.open_table(ROWS).unwrap(), GENERATION, b"key", value).unwrap();
             write.commit().unwrap();
-            current.committed();
         };
+        let put = |value: &[u8]| current.commit(|| store(value));
         let get = || rows::get(&current.view(&database).unwrap(), GENERATION, b"key").unwrap().unwrap();
 
         put(b"first");
@@ -79,5 +86,10 @@ mod tests {
         };
         current.shared_or(&overtaken).unwrap();
         assert_eq!(get(), &b"third"[..]);
+        current.commit(|| {
+            assert_eq!(get(), &b"third"[..]);
+            store(b"fourth");
+            assert_eq!(get(), &b"fourth"[..]);
+        });
     }
 }
