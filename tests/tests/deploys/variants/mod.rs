@@ -16,7 +16,8 @@ use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
 use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty::testkit::{MemorySink, Program, TestCluster};
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::cluster::{Cluster, Folders, ready};
+use casty_tests::health::{all_is_well, finding, health_with};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const PLACES: [&str; 5] = ["described", "field", "key", "nested", "value"];
@@ -217,6 +218,35 @@ async fn only_the_entities_that_use_the_variant_wait_and_the_status_names_them()
         assert!(visits.ask(place, Show).await.unwrap().contains("Screening"), "{place}");
     }
     all_is_well(cluster.node()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_stops_offering_an_undo_when_an_entity_uses_the_variant() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in_with(&folders, |config| config.program(old::program())).await;
+    cluster.entities::<old::Visit>("visit").await;
+    cluster.replicated(3).await;
+    for node in 0..3 {
+        cluster.take(node).shutdown().await;
+        cluster.begin_restart_with(&folders, [node], |config| config.program(new::program())).await;
+        ready(cluster.node(node)).await;
+        let visits = cluster.node(node).entities::<new::Visit>("visit").start().await.unwrap();
+        match node {
+            0 => drop(finding(cluster.node(0), Health::Ok, "can be undone until an entity uses a variant").await),
+            2 => visits.ask("screened", put("field", 2)).await.unwrap(),
+            _ => {}
+        }
+    }
+    cluster.take(0).shutdown().await;
+    cluster.begin_restart_with(&folders, [0], |config| config.program(old::program())).await;
+    ready(cluster.node(0)).await;
+    cluster.node(0).entities::<old::Visit>("visit").start().await.unwrap();
+    let wanted = ["1 entity of `visit` uses a variant", "The nodes run the versions 1 and 2 of `visit`."];
+    let has_both = |health: &casty::monitor::Health| {
+        wanted.iter().all(|text| health.findings.iter().any(|finding| finding.text.contains(text)))
+    };
+    let health = health_with(cluster.node(1), has_both).await;
+    assert!(!format!("{health:?}").contains("can be undone"), "{health:?}");
 }
 
 #[tokio::test]

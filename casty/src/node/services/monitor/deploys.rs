@@ -139,10 +139,12 @@ impl Survey<'_> {
         let mut findings = Vec::new();
         for of in &self.versions {
             let newer: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag && !it.is_for_variant).collect();
-            findings.extend(self.used_variants(of).map(|(finding, _)| finding));
+            let used_variants = self.used_variants(of).map(|(finding, _)| finding);
+            let is_variant_used = used_variants.is_some();
+            findings.extend(used_variants);
             findings.extend(self.refused_entities(of, &newer));
             findings.extend(self.sole_programs(of, &newer));
-            findings.extend(self.mixed_versions(of));
+            findings.extend(self.mixed_versions(of, is_variant_used));
             findings.extend(self.kept_events(of));
         }
         let fingerprints: BTreeSet<_> =
@@ -254,7 +256,7 @@ impl Survey<'_> {
         Some(note(text, "Update the next node. Until then, stop no updated one."))
     }
 
-    fn mixed_versions(&self, of: &Versions) -> Option<Finding> {
+    fn mixed_versions(&self, of: &Versions, is_variant_used: bool) -> Option<Finding> {
         let versions: BTreeSet<_> = self.running().filter_map(|node| self.version_of(node, of)).collect_tree();
         let (&lowest, &highest) = versions.first().zip(versions.last()).filter(|(lowest, highest)| lowest < highest)?;
         let text = format!("The nodes run the versions {} of `{}`.", list(&versions, "and"), label(&of.name));
@@ -264,6 +266,8 @@ impl Survey<'_> {
         };
         let matters = |version: &u32| versions.contains(version) || *version < highest && is_stored(*version);
         Some(match of.after(lowest).filter(matters).find(|version| !of.runs(lowest, *version)) {
+            // The finding about the variant says what an undo costs.
+            None if is_variant_used => note(text, "Complete the deploy."),
             None if let Some(version) = of.lacked_variants(lowest, highest) => note(
                 format!("{text} This deploy can be undone until an entity uses a variant of version {version}."),
                 "Complete the deploy, or undo it.",
