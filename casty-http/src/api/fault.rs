@@ -27,6 +27,10 @@ pub(super) enum Fault {
     Key,
     #[error("a query cannot spell {0}; use `post`")]
     Query(String),
+    #[error(
+        "its handler returns an alias of `Result`, so an `Err` gets the status 200; write `Result<T, E>` in its signature"
+    )]
+    Alias,
 }
 
 impl RouteError {
@@ -43,6 +47,9 @@ impl RouteError {
         }
         if route.requires_key && route.is_in_database {
             faults.push(Fault::Key);
+        }
+        if route.schemas.hides_error() {
+            faults.push(Fault::Alias);
         }
         faults.extend(route.beyond_query().map(Fault::Query));
         faults.into_iter().map(|fault| Self { route: format!("{route:?}"), fault, is_tolerated }).collect()

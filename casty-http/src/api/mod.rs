@@ -182,6 +182,7 @@ impl Api {
     /// - No path can spell the value of a look-up, or its message has a field named `limit`, `reverse` or `after`.
     /// - No query can spell the message of a GET.
     /// - It requires a key, and its entities are in a database.
+    /// - Its handler returns an alias of `Result`, so that an `Err` would get the status 200.
     pub fn check(self) -> Result<Self, RouteError> {
         match self.0.errors.first() {
             Some(error) => Err(error.clone()),

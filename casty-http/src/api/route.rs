@@ -1,6 +1,7 @@
 //! One route, without the types of its message and its reply.
 
 use std::any::{Any, TypeId};
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -100,12 +101,19 @@ pub struct Schemas {
     /// Returns the definition itself, and no reference to it.
     pub(super) message: MakeSchema,
     pub(super) reply: MakeSchema,
+    reply_id: fn() -> Cow<'static, str>,
     pub(super) error: Option<(TypeId, MakeSchema)>,
 }
 
 impl Schemas {
     pub(super) fn of<M: JsonSchema, T: JsonSchema>() -> Self {
-        Self { message: M::json_schema, reply: |generator| generator.subschema_for::<T>(), error: None }
+        let reply: MakeSchema = |generator| generator.subschema_for::<T>();
+        Self { message: M::json_schema, reply, reply_id: T::schema_id, error: None }
+    }
+
+    /// Returns whether the reply is a `Result` whose `Err` is not treated as an error, because the handler names it by an alias.
+    pub(super) fn hides_error(&self) -> bool {
+        self.error.is_none() && (self.reply_id)().starts_with("Result<")
     }
 
     pub(super) fn with_error<E: JsonSchema + 'static>(self) -> Self {

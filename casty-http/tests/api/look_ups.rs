@@ -67,7 +67,14 @@ impl Parcel {
     fn limited(&self, limit: u8) -> u8 {
         limit
     }
+
+    #[message(derive(JsonSchema))]
+    fn weigh(&self) -> Weighed {
+        Err("no scales".to_owned())
+    }
 }
+
+type Weighed = Result<u32, String>;
 
 /// serde reads it from a text, although its schema has fields.
 #[derive(Default, SortKey, JsonSchema)]
@@ -207,6 +214,7 @@ async fn the_check_names_a_route_that_cannot_work() {
             good().add(Routes::new(&parcels).find::<Limited>("limited", Parcel::BY_COUPON)),
             "the field `limit`".to_owned(),
         ),
+        (good().add(Routes::new(&parcels).get::<Weigh>("weight")), "an alias of `Result`".to_owned()),
     ] {
         let error = api.check().unwrap_err().to_string();
         assert!(error.starts_with("cannot serve `GET /") && error.contains(&wanted), "{error}");
