@@ -109,6 +109,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`. In
 ///   `fn status(&self) -> Status`, your type keeps its name, and the message is `account_msg::Status`. Write the path of the type,
 ///   such as `-> std::time::Duration`, if it comes from another crate or a macro, or if the actor is inside a function or a macro.
+///   An editor cannot change the case of a name, so after it has renamed a method, rename the uses of its message yourself.
 /// - `impl Handles<Deposit> for Account` and so on, and `impl Actor for Account`.
 /// - `struct AccountHandle<T>` with the methods `deposit(Deposit)` and `balance(GetBalance)`. Every reference to an `Account`
 ///   derefs to it, so the methods need no import. They have the documentation of the handlers, and an editor jumps from them to

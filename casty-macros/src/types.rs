@@ -85,6 +85,13 @@ pub(crate) fn check_argument(ty: &TokenStream) -> TokenStream {
     if has_map { check_field(ty) } else { check_contents("check_value", ty) }
 }
 
+/// Returns a spelling of the return type of a flow that also checks it.
+pub(crate) fn checked_outcome(ty: &TokenStream) -> TokenStream {
+    let casty = Casty;
+    let checks = check_contents("check_outcome", ty);
+    if checks.is_empty() { ty.clone() } else { quote!(<[(); { #checks 0 }] as #casty::Passed<#ty>>::Type) }
+}
+
 /// Returns the statements that check the reply of a handler.
 pub(crate) fn check_reply(reply: &TokenStream, is_result: bool) -> TokenStream {
     if needs_no_check(reply) {

@@ -38,6 +38,8 @@ OTHER_MODULE = """struct Door; mod more { use super::*; impl Door { #[message] p
 async fn enter(door: ActorRef<Door>) { let _ = door.open().await; }"""
 NOTE = "fn note(&mut self, text: String) -> usize { text.len() }"
 END = "// at the end"
+ROUTED = "#[message(derive(schemars::JsonSchema))]"
+OPEN_FLOW = "async fn open(_run: &mut Run<'_, Self>)"
 
 
 def handler(text: str, says: str) -> Mistake:
@@ -51,6 +53,15 @@ def state(args: str, fields: str, says: str) -> Mistake:
 #[actor] impl Shelf {{ fn new(_: EntityId) -> Self {{ todo!() }} }}
 async fn start(node: Node) {{ let _ = node.entities::<Shelf>("shelf").start().await; }}"""
     return Mistake(END, text, says)
+
+
+def routed(method: str, route: str, says: str, errors: int = 1) -> Mistake:
+    """Returns a mistake in the only method of an entity that has a route."""
+    text = f"""#[persistent] struct Door {{ name: String }}
+#[actor] impl Door {{ fn new(_: EntityId) -> Self {{ todo!() }}
+{method} }}
+fn routes(doors: Entities<Door>) {{ let _ = casty_http::Routes::new(&doors).{route}::<Open>("open"); }}"""
+    return Mistake(END, text, says, errors)
 
 
 MISTAKES = {
@@ -110,6 +121,19 @@ MISTAKES = {
     "misspelt_actor_argument": Mistake("#[actor(local)]", "#[actor(local, undo)]", "unknown argument"),
     "misspelt_state_argument": Mistake("maps(history)", "map(history)", "unknown argument"),
     "misspelt_field": Mistake("maps(history)", "maps(histry)", "no persistent field"),
+    "misspelt_index": Mistake("index(cents)", "index(cetns)", "write `cents`"),
+    "routed_self_by_value": routed(f"{ROUTED} fn open(self) {{}}", "post", "cannot consume"),
+    "routed_reference": routed(f"{ROUTED} fn open(&mut self, name: &str) {{ self.name = name }}", "post", "`String`"),
+    "routed_reference_as_reply": routed(f"{ROUTED} fn open(&self) -> Option<&u8> {{ None }}", "get", "write `u8`"),
+    "message_for_flow": routed(f"{ROUTED} {OPEN_FLOW} {{}}", "flow", "write `#[flow]`"),
+    "older_attribute_for_flow": Mistake('#[flow(deadline = "12h")]', "#[message(flow)]", "write `#[flow]`"),
+    "route_without_schema": routed("#[message] fn open(&self) {}", "get", "#[message(derive(JsonSchema))]"),
+    "routed_reply_without_schema": routed(
+        f"{ROUTED} fn open(&self) -> Vec<Add> {{ Vec::new() }}", "get", "`#[derive(schemars::JsonSchema)]`"
+    ),
+    "outcome_without_serde": Mistake(
+        "fn ended", f"#[flow] {OPEN_FLOW} -> Result<(), Loan> {{ Ok(()) }} fn ended", "put `#[message]`"
+    ),
     "misspelt_flow_argument": Mistake("deadline =", "timeout =", "does not take"),
     "step_without_await": Mistake("// in refund", "run.call(&payer, Balance);", "await this step"),
     "other_future_in_flow": Mistake("// in refund", "tokio::task::yield_now().await;", "attempt"),

@@ -14,7 +14,9 @@ version = "0.1.0"
 edition = "2024"
 [workspace]
 [dependencies]
-casty = { path = "%s/casty" }
+casty = { path = "%(root)s/casty" }
+casty-http = { path = "%(root)s/casty-http" }
+schemars = "1"
 tokio = { version = "1", features = ["macros", "rt-multi-thread", "time"] }
 thiserror = "2"
 [profile.dev]
@@ -45,7 +47,7 @@ class Project:
         self.folder = folder
         self.main = folder / "src/main.rs"
         self.main.parent.mkdir(parents=True, exist_ok=True)
-        (folder / "Cargo.toml").write_text(MANIFEST % HERE.parents[1])
+        (folder / "Cargo.toml").write_text(MANIFEST % {"root": HERE.parents[1]})
         shutil.copyfile(HERE.parents[1] / "Cargo.lock", folder / "Cargo.lock")
 
     def check(self, text: str) -> list[Report]:

@@ -21,12 +21,13 @@ use crate::problem::Problem;
 /// [`JsonSchema`]. This trait is sealed.
 #[diagnostic::on_unimplemented(
     message = "the outcome `{Self}` cannot be sent as JSON",
-    note = "derive `schemars::JsonSchema` for both types of the `Result`"
+    note = "return `()` or a `Result`, and put `#[message]` and `#[derive(schemars::JsonSchema)]` on each of your types in it"
 )]
 pub trait JsonOutcome: Output {}
 
 impl JsonOutcome for () {}
 
+#[diagnostic::do_not_recommend]
 impl<T: Serialize + JsonSchema + 'static, E: Serialize + JsonSchema + 'static> JsonOutcome for Result<T, E> {}
 
 /// The private part of [`JsonOutcome`].

@@ -68,6 +68,7 @@ impl<A: Registered> Routes<A> {
     }
 }
 
+// The compiler prints the line of a bound that fails, so the comments on these lines are the remedies.
 impl<A: Registered, Last> Routes<A, Last> {
     /// Lets these callers call all routes of this list, also later ones. [`allow`](Self::allow) adds further callers to one route.
     ///
@@ -87,7 +88,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// Adds `POST /{type}/{id}/{name}`, which takes the message as JSON and returns the reply.
     pub fn post<M>(self, name: &str) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         let action = Action::Post(self.ask::<M>());
@@ -115,7 +116,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// ```
     pub fn get<M>(self, name: &str) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         const { assert!(matches!(A::ACCESS, Access::Read), "`get` needs a handler that takes `&self`; use `post`") };
@@ -127,7 +128,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// [`Entities::subscribe`] as server-sent events. The handler must take `&self`.
     pub fn subscribe<M>(self, name: &str) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         let entities = self.entities.clone();
@@ -144,7 +145,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// [The manual](crate::manual#flows) has an example.
     pub fn flow<M>(self, name: &str) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[flow(derive(JsonSchema))]`.
         A: HandlesFlow<M, Output: JsonOutcome> + Handles<M, Reply = RunId<M>, Ok = RunId<M>, Error = Infallible>,
     {
         let Self { entities, mut routes, callers, .. } = self;
@@ -175,7 +176,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         index: Index<A, impl SortKey + DeserializeOwned + JsonSchema + 'static>,
     ) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         self.search(name, index, at, schema_of_value(index))
@@ -189,7 +190,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         index: Index<A, impl Prefixed<Prefix: SortKey + DeserializeOwned + JsonSchema> + 'static>,
     ) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         self.search(name, index, prefix, schema_of_prefix(index))
@@ -200,7 +201,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     /// [`RouteError`](super::RouteError).
     pub fn find_text<M>(self, name: &str, index: Index<A, impl SortKey + DeserializeOwned + 'static>) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         self.search(name, index, at, String::json_schema).strict()
@@ -213,7 +214,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         index: Index<A, impl Prefixed<Prefix: SortKey + DeserializeOwned> + 'static>,
     ) -> Routes<A, M>
     where
-        M: WireMessage + DeserializeOwned + JsonSchema,
+        M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         self.search(name, index, prefix, String::json_schema).strict()
@@ -351,12 +352,14 @@ impl<A: Registered, Last> fmt::Debug for Routes<A, Last> {
 /// [`JsonSchema`]. This trait is sealed.
 #[diagnostic::on_unimplemented(
     message = "the reply type `{Self}` cannot be sent as JSON",
-    note = "derive `schemars::JsonSchema` for it, or for both types of a `Result`"
+    note = "put `#[message]` and `#[derive(schemars::JsonSchema)]` on each of your types in it"
 )]
 pub trait JsonReply<T, E>: WireReply + Json<T, E> {}
 
+#[diagnostic::do_not_recommend]
 impl<T: Serialize + JsonSchema + WireReply> JsonReply<T, Infallible> for T {}
 
+#[diagnostic::do_not_recommend]
 impl<T: Serialize + JsonSchema, E: Serialize + JsonSchema + Send + 'static> JsonReply<T, E> for Result<T, E> where
     Self: WireReply
 {

@@ -66,7 +66,7 @@ fn report(attribute: &str, place: &Place) -> (Option<syn::Error>, TokenStream) {
     (Some(remedy.error(attribute)), stubs.unwrap_or_default())
 }
 
-/// What the user has to do.
+/// The remedy for the user.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Remedy {
     Add,

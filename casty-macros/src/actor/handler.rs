@@ -100,8 +100,6 @@ impl Handler {
             None => {
                 let message = if sig.inputs.first().is_some_and(|first| mentions(&quote!(#first), "Flow")) {
                     "a handler that takes a `Flow` needs `#[message(flow)]`"
-                } else if sig.inputs.first().is_some_and(|first| mentions(&quote!(#first), "Run")) {
-                    "a method that takes a `Run` is a flow: write `#[flow]` instead of this attribute"
                 } else {
                     "a handler must be a method: take `&self` to read or `&mut self` to write"
                 };

@@ -84,10 +84,11 @@ impl Model {
                     // The outcome of the older form of flows stays on its node.
                     let is_sent = !is_local && (is_flow.is_none() || typed.is_some());
                     let parsed = if is_sent { check_decodable(method).and(parsed) } else { parsed };
-                    let stub = parsed
-                        .as_ref()
-                        .err()
-                        .and_then(|error| stub::of(method, message.is_some(), &actor, Some(error)));
+                    let mut stub = None;
+                    if let Err(mistake) = &parsed {
+                        stub = stub::of(method, message.as_deref(), &actor, Some(mistake));
+                        stub::excuse_arguments(method, mistake);
+                    }
                     let mut handler = errors.take(parsed);
                     match &mut handler {
                         Some(handler) if handler.flow.is_some() => {
@@ -136,7 +137,8 @@ impl Model {
         for method in broken.iter().filter_map(block::salvage) {
             creates |= is_new_from_id(&method, &ident);
             if let Some(marker) = attr::find(&method.attrs, block::MARKERS) {
-                handlers.extend(stub::of(&method, !marker.path().is_ident("handler"), &actor, None));
+                let message = (!marker.path().is_ident("handler")).then_some(marker);
+                handlers.extend(stub::of(&method, message, &actor, None));
             }
         }
         Ok(Self { block, broken, ident, args, handlers, hooks, creates, new_args })

@@ -38,7 +38,8 @@ impl Crate {
     /// Returns the module with the `impl` block of a method. Returns `None` if that block is inside a function or a macro.
     pub(super) fn module_of(&mut self, method: Span) -> Option<Module> {
         let mut file = File::of(method)?;
-        let (line, column) = (method.unwrap().line(), method.unwrap().column());
+        let line = method.unwrap().line();
+        let column = method.unwrap().column();
         let start: usize = file.text.split_inclusive('\n').take(line.checked_sub(1)?).map(str::len).sum();
         let (offset, _) = file.text[start..].char_indices().nth(column.checked_sub(1)?)?;
         file.text.insert_str(start + offset, &format!("{MARKER} "));

@@ -71,7 +71,8 @@ impl OwnMessage {
             }
         };
         let derives = attr::take_derives(&mut meta);
-        let (types, output) = (fields.iter().map(|field| &field.ty), &method.sig.output);
+        let types = fields.iter().map(|field| &field.ty);
+        let output = &method.sig.output;
         let import = getter::import(&ident, quote!(#(#types,)* #actor #output), method.sig.ident.span());
         Ok((Self { ident, import, vis, fields, args: meta, derives }, args))
     }

@@ -1,43 +1,30 @@
 //! Replaces a handler that has a mistake, so that its callers still find its method and its message.
 
 use quote::{ToTokens, format_ident};
-use syn::{Attribute, FnArg, ImplItemFn, Pat, ReturnType, Type, parse_quote};
+use syn::{Attribute, FnArg, ImplItemFn, Pat, PatType, ReturnType, Signature, Type, parse_quote};
 
 use super::handler::{Handler, check_owned, mentions, static_text};
 use super::model::last_ident;
-use crate::editor;
+use crate::{attr, editor};
 
-/// Returns a handler that never calls its method. `mistake` is its error, unless the compiler has found it.
+/// Returns a handler that never calls its method. `message` is the attribute `#[message]`, if the method has it. `mistake` is its
+/// error, unless the compiler has found it.
 pub(super) fn of(
     method: &ImplItemFn,
-    has_own_message: bool,
+    message: Option<&Attribute>,
     actor: &Type,
     mistake: Option<&syn::Error>,
 ) -> Option<Handler> {
-    // A type that depends on an error fits any use. The compiler prints equal errors once.
-    let unknown = mistake.map(syn::Error::to_compile_error);
-    let unknown: Option<Type> = unknown.map(|error| {
-        // The compiler would take the error itself for `()`.
-        if editor::is_asking() {
-            Type::Verbatim(error)
-        } else {
-            parse_quote!(<[(); #error] as ::core::iter::IntoIterator>::Item)
-        }
-    });
-    let is_usable = |ty: &Type| {
-        let tokens = ty.to_token_stream();
-        let is_generic = method.sig.generics.type_params().any(|param| mentions(&tokens, &param.ident.to_string()));
-        !is_generic && check_owned(ty, "").is_ok() && static_text(ty).is_none()
-    };
+    let unknown = mistake.map(unknown);
     let mut values = Vec::new();
     for input in &method.sig.inputs {
         if let FnArg::Typed(input) = input
-            && !last_ident(referent(&input.ty)).is_some_and(|name| name == "Ctx" || name == "Flow" || name == "Run")
+            && is_value(input)
         {
             values.push(input.clone());
         }
     }
-    let has_own_message = has_own_message || values.len() != 1;
+    let has_own_message = message.is_some() || values.len() != 1;
     for (at, value) in values.iter_mut().enumerate() {
         value.attrs.clear();
         if !matches!(*value.pat, Pat::Ident(_)) {
@@ -47,22 +34,67 @@ pub(super) fn of(
         if !has_own_message {
             *value.ty = referent(&value.ty).clone();
         }
-        if !is_usable(&value.ty) {
+        if !is_usable(&value.ty, &method.sig) {
             *value.ty = unknown.clone()?;
         }
     }
     let mut output = method.sig.output.clone();
     if let ReturnType::Type(_, ty) = &mut output
-        && !is_usable(ty)
+        && !is_usable(ty, &method.sig)
     {
         **ty = unknown?;
     }
     let name = &method.sig.ident;
     let mut stub = method.clone();
     stub.sig = parse_quote!(fn #name(&mut self, #(#values),*) #output);
-    let message: Attribute = parse_quote!(#[message]);
-    let handler = Handler::parse(&stub, has_own_message.then_some(&message), actor).ok()?;
+    let plain: Attribute = parse_quote!(#[message]);
+    let mut handler = Handler::parse(&stub, has_own_message.then_some(&plain), actor).ok()?;
+    // Routes and other users of the message need its traits.
+    if let Some(own) = &mut handler.own
+        && let Some(list) = message.and_then(|message| message.meta.require_list().ok())
+    {
+        own.derives = attr::take_derives(&mut list.tokens.clone());
+    }
     Some(Handler { is_stub: true, ..handler })
+}
+
+/// Gives a type that fits any use to each wrong argument, because the body may be written for the type that the error advises.
+pub(super) fn excuse_arguments(method: &mut ImplItemFn, mistake: &syn::Error) {
+    // An editor needs the types for its completions.
+    if editor::is_asking() {
+        return;
+    }
+    for input in &mut method.sig.inputs {
+        if let FnArg::Typed(input) = input
+            && is_value(input)
+            && check_owned(&input.ty, "").is_err()
+        {
+            *input.ty = unknown(mistake);
+        }
+    }
+}
+
+/// Returns a type that depends on an error, and so fits any use. The compiler prints equal errors once.
+fn unknown(mistake: &syn::Error) -> Type {
+    let error = mistake.to_compile_error();
+    // The compiler would take the error itself for `()`.
+    if editor::is_asking() {
+        Type::Verbatim(error)
+    } else {
+        parse_quote!(<[(); #error] as ::core::iter::IntoIterator>::Item)
+    }
+}
+
+/// Returns whether a message or a reply can have this type of a method.
+fn is_usable(ty: &Type, method: &Signature) -> bool {
+    let tokens = ty.to_token_stream();
+    let is_generic = method.generics.type_params().any(|param| mentions(&tokens, &param.ident.to_string()));
+    !is_generic && check_owned(ty, "").is_ok() && static_text(ty).is_none()
+}
+
+/// Returns whether an argument belongs to the message.
+fn is_value(input: &PatType) -> bool {
+    !last_ident(referent(&input.ty)).is_some_and(|name| name == "Ctx" || name == "Flow" || name == "Run")
 }
 
 fn referent(ty: &Type) -> &Type {

@@ -76,9 +76,33 @@ impl IndexArg {
         fields.iter().find(|field| field.name() == unraw(&self.name))
     }
 
+    /// Returns the name of the field that the user has probably meant, if the index names none.
+    fn meant(&self, fields: &[Field<'_>]) -> Option<Ident> {
+        if self.function.is_some() || self.field(fields).is_some() {
+            return None;
+        }
+        let written = unraw(&self.name);
+        fields.iter().find_map(|field| match &field.member {
+            Member::Named(name) if field.map.is_none() && is_typo(&written, &field.name()) => Some(name.clone()),
+            _ => None,
+        })
+    }
+
     /// Returns the type of its values, unless it names a field that does not exist.
     pub(super) fn ty<'a>(&'a self, fields: &[Field<'a>]) -> Option<&'a Type> {
         self.function.as_ref().map(|(ty, _)| ty).or_else(|| self.field(fields).map(|field| field.ty))
+    }
+}
+
+/// Returns whether two names differ in one letter, or in two neighbours that may be swapped.
+fn is_typo(written: &str, name: &str) -> bool {
+    let start = written.bytes().zip(name.bytes()).take_while(|(one, other)| one == other).count();
+    let written = &written.as_bytes()[start..];
+    let name = &name.as_bytes()[start..];
+    let end = written.iter().rev().zip(name.iter().rev()).take_while(|(one, other)| one == other).count();
+    match (&written[..written.len() - end], &name[..name.len() - end]) {
+        ([first, second], other) => other == [*second, *first],
+        (written, name) => written.len() <= 1 && name.len() <= 1,
     }
 }
 
@@ -113,6 +137,8 @@ pub(super) fn check<'a>(model: &'a Model, fields: &mut [Field<'a>], errors: &mut
         let name = &index.name;
         if !seen.insert(index.constant()) {
             errors.add(name, format!("the index `{name}` is named twice"));
+        } else if let Some(meant) = index.meant(fields) {
+            errors.add(name, format!("`{}` has no persistent field `{name}`: write `{meant}`", model.item.ident));
         } else if index.function.is_none() && index.field(fields).is_none_or(|field| field.map.is_some()) {
             let remedy = format!("index a function instead: `{name}: Type = Self::function`");
             errors.add(name, format!("`{name}` is no persistent field with a single value; {remedy}"));
@@ -190,10 +216,14 @@ pub(super) fn constants(model: &Model, fields: &[Field<'_>], index_at: impl Fn(u
         return TokenStream::new();
     }
     let mut seen = HashSet::new();
-    let indexes = model.args.indexes.iter().enumerate().filter(|(_, index)| seen.insert(index.constant()));
-    let constants = indexes.filter_map(|(at, index)| {
+    let constants = model.args.indexes.iter().enumerate().filter_map(|(at, index)| {
+        let corrected = index.meant(fields).map(|name| IndexArg { name, function: None });
+        let index = corrected.as_ref().unwrap_or(index);
         let vis = &item.vis;
         let constant = index.constant();
+        if !seen.insert(constant.clone()) {
+            return None;
+        }
         let ty = index.ty(fields)?;
         let doc = format!("The index `{}`.", unraw(&index.name));
         let index = index_at(at);

@@ -82,7 +82,7 @@ pub trait Actor: Sized + Send + 'static {
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{M}`",
     label = "`{Self}` does not handle this message",
-    note = "add `#[handler] fn name(&mut self, msg: {M})` to the `#[actor] impl {Self}` block"
+    note = "send it to another actor, or add a `#[handler]` method that takes it to the `#[actor] impl {Self}` block"
 )]
 pub trait Handles<M>: Actor {
     /// Always `M`. [`SentTo`] explains why it is repeated.

@@ -10,6 +10,7 @@ use crate::actor::handler::Handler;
 use crate::actor::model::Model;
 use crate::actor::own_message::OwnMessage;
 use crate::path::Casty;
+use crate::types;
 
 /// Returns `impl Handles<Deposit> for Account`, and so on.
 pub(super) fn handles(model: &Model, names: &Names<'_>) -> TokenStream {
@@ -105,11 +106,13 @@ fn flow(handler: &Handler, names: &Names<'_>) -> Option<TokenStream> {
     let (impl_generics, _, where_clause) = names.sendable.split_for_impl();
     let Flow { then, returns, .. } = handler.run()?;
     let message = &handler.message;
+    // A constant cannot name the parameters of an actor.
+    let output = if names.generics.params.is_empty() { types::checked_outcome(returns) } else { returns.clone() };
     let then = then.as_ref().map(|then| {
         quote! {
             const __HAS_THEN: bool = true;
 
-            fn __then(&mut self, outcome: #casty::Outcome<#returns>, ctx: &mut #casty::Ctx<Self>) {
+            fn __then(&mut self, outcome: #casty::Outcome<Self::Output>, ctx: &mut #casty::Ctx<Self>) {
                 #casty::Then::call(self, outcome, ctx, #then)
             }
         }
@@ -117,7 +120,7 @@ fn flow(handler: &Handler, names: &Names<'_>) -> Option<TokenStream> {
     Some(quote! {
         #[automatically_derived]
         impl #impl_generics #casty::HandlesFlow<#message> for #actor #where_clause {
-            type Output = #returns;
+            type Output = #output;
 
             const __FLOW: &'static str = <#message as #casty::WireMessage>::NAME;
 

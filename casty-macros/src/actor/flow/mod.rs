@@ -124,10 +124,6 @@ fn check_signature(method: &ImplItemFn, form: Form, has_then: bool) -> syn::Resu
             Pat::Ident(pat) => pat.ident.clone(),
             _ => Ident::new("_flow", Span::call_site()),
         },
-        Some(FnArg::Typed(input)) if form == Form::Released && is_handle(&input.ty, Form::Run) => {
-            let message = "a `Run` belongs to `#[flow]`: write that attribute instead of `#[message(flow)]`";
-            return Err(syn::Error::new_spanned(&input.ty, message));
-        }
         _ => {
             return Err(syn::Error::new(
                 sig.ident.span(),

@@ -2,8 +2,9 @@
 
 use proc_macro2::TokenStream;
 use quote::quote;
-use syn::{Attribute, ImplItemFn, LitInt, LitStr, Meta, parse_quote_spanned};
+use syn::{Attribute, FnArg, ImplItemFn, LitInt, LitStr, Meta, parse_quote_spanned};
 
+use super::{Form, is_handle};
 use crate::attr;
 use crate::errors::Errors;
 
@@ -30,7 +31,7 @@ pub(crate) struct Rules {
 impl Rules {
     /// Replaces the `#[flow]` of a method by a `#[message]` with the other arguments. Returns `None` if the method has no `#[flow]`.
     pub(crate) fn take(method: &mut ImplItemFn, errors: &mut Errors) -> Option<Self> {
-        let flow = attr::take(&mut method.attrs, attr::FLOW)?;
+        let flow = attr::take(&mut method.attrs, attr::FLOW).or_else(|| take_mistaken(method, errors))?;
         for name in ["message", "handler"] {
             if let Some(other) = attr::take(&mut method.attrs, name) {
                 let message = "`#[flow]` makes the message of its method: remove this attribute, and give its arguments to `#[flow(…)]`";
@@ -47,6 +48,18 @@ impl Rules {
         let keep = value("keep").and_then(|value| errors.take(keep(value)));
         Some(Self { at_once: at_once.unwrap_or(1), interval, deadline, keep: keep.unwrap_or(DAY) })
     }
+}
+
+/// Takes the attribute of a handler from a method that can only be a `#[flow]`. Its users then still find a flow.
+fn take_mistaken(method: &mut ImplItemFn, errors: &mut Errors) -> Option<Attribute> {
+    if !matches!(method.sig.inputs.first()?, FnArg::Typed(first) if is_handle(&first.ty, Form::Run)) {
+        return None;
+    }
+    let mistaken = attr::take(&mut method.attrs, "message").or_else(|| attr::take(&mut method.attrs, "handler"))?;
+    errors.add(&mistaken, "a method that takes a `Run` is a flow: write `#[flow]` instead of this attribute");
+    let mut attrs = vec![mistaken];
+    attr::take_flag_of_method(&mut attrs, attr::FLOW);
+    attrs.pop()
 }
 
 /// Returns the arguments of the attribute, unless it has an unknown one.

@@ -8,7 +8,7 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{ReturnsResult, WireError, WireField, WireFieldWithMap, WireValue};
+use super::{ReturnsResult, WireError, WireField, WireFieldWithMap, WireOutcome, WireValue};
 use crate::actor::{WireMessage, WireReply};
 use crate::state::SortKey;
 use crate::state::map::MapField;
@@ -26,6 +26,9 @@ impl Yes {
 
     /// Requires a [`WireError`].
     pub const fn check_error<T: WireError>(self) {}
+
+    /// Requires a [`WireOutcome`].
+    pub const fn check_outcome<T: WireOutcome>(self) {}
 }
 
 /// Skips the checks of [`Yes`].
@@ -41,6 +44,9 @@ impl No {
 
     /// Requires nothing.
     pub const fn check_error<T>(self) {}
+
+    /// Requires nothing.
+    pub const fn check_outcome<T>(self) {}
 }
 
 /// Finds out whether `T` supports serde. If it does not, the compiler uses the constants of [`LacksSerde`].
@@ -100,3 +106,13 @@ pub trait CheckedKey<Checks>: SortKey {}
 
 impl<T: SortKey> CheckedKey<[(); 0]> for T {}
 impl<T: SortKey> CheckedKey<[(); 1]> for T {}
+
+/// Names `T` through an array whose length makes its checks. If one fails, the compiler knows no type, and reports nothing more about it.
+pub trait Passed<T> {
+    /// Always `T`.
+    type Type;
+}
+
+impl<T> Passed<T> for [(); 0] {
+    type Type = T;
+}

@@ -84,6 +84,17 @@ pub trait WireError {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> WireError for T {}
 
+/// The return type of a flow, or a part of it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be stored as the outcome of a flow",
+    label = "this is not `Serialize` and `Deserialize`",
+    note = "if `{Self}` is your type, put `#[message]` on its definition; otherwise return a type of your own, or a `String`"
+)]
+pub trait WireOutcome {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> WireOutcome for T {}
+
 /// The reply of a handler that has its own `undo_on_err` or `retry_on_err`.
 #[diagnostic::on_unimplemented(
     message = "`undo_on_err` and `retry_on_err` need a handler that returns a `Result`",
