@@ -61,7 +61,7 @@ pub(crate) use test_runtime::runs_test_cluster;
 pub use text::{Plain, label, line};
 #[cfg(all(test, feature = "cluster"))]
 pub(crate) use thorough::repetitions;
-pub(crate) use time::{deadline, saturating_add};
+pub(crate) use time::{LATEST, deadline, millis, saturating_add, time_of};
 
 /// An error of any type from the user's code.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -76,7 +76,8 @@ pub use self::reminders::When;
 pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, StoredReminder};
 pub(crate) use self::rows::{Number, Operation, Space, pack, pack_with, unpack, unpack_with};
 pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
-pub(crate) use self::time::{CLOCK_TOLERANCE, millis, time_of};
+pub(crate) use self::time::CLOCK_TOLERANCE;
+pub(crate) use crate::base::{millis, time_of};
 // The samples of the formats need these.
 #[cfg(feature = "sim")]
 pub(crate) use self::flows::{Answer, samples};

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::time::{LATEST, millis};
+use crate::base::{LATEST, millis};
 use crate::ledger::{Refusal, Rule};
 
 /// The shortest period of a reminder.

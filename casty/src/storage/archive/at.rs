@@ -2,14 +2,11 @@
 
 use std::fmt;
 use std::str::FromStr;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::label;
-
-/// The end of the year 9999, in milliseconds. No later time can be written.
-pub(super) const LATEST_MS: u64 = 253_402_300_799_999;
+use crate::base::{label, millis, time_of};
 
 /// The history of one cluster in an archive. A restored cluster begins a new one. Its text has 16 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -62,14 +59,6 @@ impl Point {
     pub fn time(&self) -> SystemTime {
         time_of(self.time_ms)
     }
-}
-
-fn time_of(time_ms: u64) -> SystemTime {
-    UNIX_EPOCH + Duration::from_millis(time_ms.min(LATEST_MS))
-}
-
-pub(super) fn millis(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis().min(LATEST_MS.into()) as u64)
 }
 
 /// Writes a time so that [`At`] reads it back.

@@ -1,10 +1,10 @@
 //! The timelines of an archive, from the names of its objects.
 
-use super::at::millis;
 use super::name::{Head, Name, Place};
 use super::objects::Objects;
 use super::timeline::Timeline;
 use super::{ArchiveError, At, TimelineId};
+use crate::base::millis;
 
 pub(crate) struct Catalog {
     /// The oldest comes first.

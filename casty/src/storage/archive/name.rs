@@ -10,8 +10,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::at::{LATEST_MS, token_in};
+use super::at::token_in;
 use super::{Point, PointId, TimelineId};
+use crate::base::LATEST;
 
 /// A point stands for this long after its time, or for two intervals.
 const FRESH_MS: u64 = 60_000;
@@ -102,7 +103,7 @@ impl Name {
             [part] => Some(Self::Part(id, part.parse().ok()?)),
             [time, parts, kind, link, every] => {
                 let kind = [Kind::Point, Kind::Gap, Kind::Base].into_iter().find(|it| it.words().1 == *kind)?;
-                let time_ms = time.parse().ok().filter(|time| *time <= LATEST_MS)?;
+                let time_ms = time.parse().ok().filter(|time| *time <= LATEST)?;
                 let (parts, every_ms) = (parts.parse().ok()?, every.parse().ok()?);
                 Some(Self::Head(Head { id, time_ms, parts, kind, link: token_in(link)?, every_ms }))
             }

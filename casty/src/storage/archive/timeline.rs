@@ -7,10 +7,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::at::millis;
 use super::name::{Head, Kind, Name, Place};
 use super::{ArchiveError, At, Point, PointId, TimelineId};
-use crate::base::{StableMap, label, line};
+use crate::base::{StableMap, label, line, millis};
 
 /// Parts without a head belong to no running upload when this many later points exist.
 const ABANDONED_POINTS: u64 = 100;

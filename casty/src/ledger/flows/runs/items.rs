@@ -9,11 +9,10 @@ use bytes::Bytes;
 
 use super::fan::{Fan, Item};
 use super::{RunKey, STUCK_AFTER};
-use crate::base::label;
+use crate::base::{LATEST, label};
 use crate::codec::tag;
 use crate::ledger::flows::{Caller, Entry, Kind, RunRow, StepAddress, page_name};
 use crate::ledger::refusal::{FlowFault, StepFault};
-use crate::ledger::time::LATEST;
 use crate::ledger::{Address, Ledger, Operation, Refusal, Space, StoredMessage, millis};
 
 /// The most items of a fan-out.
