@@ -18,7 +18,7 @@ use crate::base::{Direction, EntityId, Span, label, line};
 use crate::cell::{HandlesFlow, RunId, outcome_of};
 use crate::codec::{decode, encode, tag};
 use crate::entity::scan::{Found, Query, Wanted};
-use crate::entity::table::{RunFilter, RunLine, RunProgress};
+use crate::entity::table::{END_OF_ID, RunFilter, RunLine, RunProgress};
 use crate::ledger::{CANCEL, History, Outcome, RunKey, RunState, time_of};
 
 /// Why [`Entities::outcome`] has no outcome.
@@ -312,9 +312,6 @@ impl Scanner {
         Span { from: [entity.as_str().as_bytes(), &[END_OF_ID], name.as_bytes(), &[bucket, 0]].concat(), until: None }
     }
 }
-
-/// Ends the id of an entity in the key of a row, and in a [`sort_key`]. No UTF-8 has it.
-const END_OF_ID: u8 = 0xff;
 
 /// Returns the key by which the runs of all groups are merged. One group has all runs of an entity, in their order.
 pub(super) fn sort_key(line: &RunLine) -> Vec<u8> {

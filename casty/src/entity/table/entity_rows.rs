@@ -24,7 +24,7 @@ use crate::storage::{Change, KeyScan, ORDERED, StateStore};
 const ORDER: u8 = b's';
 
 /// Ends the id in a key. No UTF-8 has it.
-pub(super) const END_OF_ID: u8 = 0xff;
+pub(crate) const END_OF_ID: u8 = 0xff;
 
 /// The most keys in a page.
 const PAGE_KEYS: usize = 1_024;

@@ -30,7 +30,9 @@ mod versions;
 mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
-pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix, type_of};
+pub(crate) use entity_rows::{
+    END_OF_ID, EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix, type_of,
+};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
 pub(crate) use indexes::{IndexPage, IndexRange, LEFT_OUT_NAMED_MAX};
