@@ -1,12 +1,10 @@
 //! `casty flows` counts the runs of flows by their open step. `casty entity` shows the runs of one entity.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use clap::Args;
 use serde::Deserialize;
 
 use super::admin::Access;
-use crate::output::{Exit, Failure, Text, note, or_empty, span, table};
+use crate::output::{Exit, Failure, Text, note, now_ms, or_empty, span, table};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -94,7 +92,7 @@ pub(super) fn list(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
     let answer = admin.with_progress(|| admin.get::<List>("flows", &[]))?;
     let List { flows, errors } = &answer.value;
-    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
+    let now_ms = now_ms();
     let row = |count: &Count| {
         [
             count.r#type.to_string(),

@@ -1,7 +1,6 @@
 //! `casty runs` lists, shows and cancels the runs of flows, and skips their undos.
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -10,7 +9,7 @@ use serde_json::value::RawValue;
 
 use super::admin::{Access, Admin, Answer};
 use super::flows::relative;
-use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, or_empty, span, table};
+use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, now_ms, or_empty, span, table};
 
 /// How many runs one request lists, and how many it cancels.
 const PAGE_RUNS: usize = 1_000;
@@ -285,7 +284,7 @@ fn list(admin: &Admin, filter: &Filter, limit: usize) -> Result<Exit, Failure> {
 }
 
 fn table_of(runs: &[Summary]) -> String {
-    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
+    let now_ms = now_ms();
     let row = |run: &Summary| {
         let is_open = run.state.0 == "open";
         let notes = [

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 use std::io::{self, IsTerminal};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -10,7 +9,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::admin::{Access, Admin, Answer};
-use crate::output::{self, Exit, Failure, Text, confirm, count, note, or_empty, span};
+use crate::output::{self, Exit, Failure, Text, confirm, count, note, now_ms, or_empty, span};
 
 /// How many items of each cause the list of all causes has.
 const ITEMS_OF_CAUSE: usize = 5;
@@ -127,10 +126,6 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
         Some(Action::Discard { keys, yes }) if keys.is_empty() == cause.is_some() => discard(&admin, keys, cause, *yes),
         Some(Action::Discard { .. }) => choose_one("keys, or `--cause`"),
     }
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
 }
 
 fn listed(admin: &Admin, cause: Option<&str>) -> Result<Answer<List>, Failure> {
