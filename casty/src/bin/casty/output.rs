@@ -165,6 +165,14 @@ pub(crate) fn now_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
 }
 
+/// The last time that RFC 3339 can express.
+const YEAR_9999_MS: u64 = 253_402_300_799_000;
+
+/// Returns a point in time in RFC 3339, rounded down to a second.
+pub(crate) fn time(time_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(YEAR_9999_MS))).to_string()
+}
+
 /// Returns a time in its two largest units, such as `3h 5m`.
 pub(crate) fn span(milliseconds: u64) -> String {
     let rounded = if milliseconds < 1_000 { milliseconds } else { milliseconds - milliseconds % 1_000 };

@@ -1,6 +1,6 @@
 //! `casty audit` and `casty events`.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use casty::archive::At;
 use clap::Args;
@@ -8,15 +8,12 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::admin::{Access, duration};
-use crate::output::{Exit, Failure, Text, count, count_of, note, or_empty, span, table};
+use crate::output::{Exit, Failure, Text, count, count_of, note, or_empty, span, table, time};
 
 /// The number of ids that a line shows. `--json` has all.
 const SHOWN_IDS: usize = 3;
 
 const DAY_MS: u64 = 86_400_000;
-
-/// The last time that RFC 3339 can express.
-const YEAR_9999_MS: u64 = 253_402_300_799_000;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -85,10 +82,6 @@ struct Entities {
     ids: Vec<Text>,
     fields: Vec<Text>,
     is_certain: bool,
-}
-
-fn time(time_ms: u64) -> String {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(YEAR_9999_MS))).to_string()
 }
 
 fn joined(texts: &[Text]) -> String {

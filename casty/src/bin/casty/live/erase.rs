@@ -1,6 +1,6 @@
 //! `casty erase` and `casty compact` remove the bytes of an entity from the cluster.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Args;
 use serde::Deserialize;
@@ -8,13 +8,10 @@ use serde_json::json;
 
 use super::admin::Access;
 use super::repair::{Target, UNDOS};
-use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
+use crate::output::{self, Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
 
 /// The default timeout. Both commands may read all data of the cluster.
 const TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
-
-/// The last second that RFC 3339 can express.
-const LAST_SECOND: u64 = 253_402_300_799;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Erase {
@@ -65,9 +62,9 @@ impl Remains {
     }
 }
 
+/// Returns a time that is rounded up to a second, so that the rows have expired by then.
 fn time(milliseconds: u64) -> String {
-    let seconds = milliseconds.div_ceil(1_000).min(LAST_SECOND);
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
+    output::time(milliseconds.saturating_add(999))
 }
 
 pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<Exit, Failure> {
