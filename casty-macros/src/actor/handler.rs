@@ -200,7 +200,7 @@ impl Handler {
     }
 }
 
-/// Returns whether the name occurs in a type.
+/// Returns whether the name occurs in a type, or in other tokens.
 pub(super) fn mentions(ty: &TokenStream, name: &str) -> bool {
     ty.clone().into_iter().any(|token| match token {
         TokenTree::Ident(ident) => ident == name,

@@ -1,6 +1,6 @@
 //! Checks the body of a flow, lists its steps, and lets it await nothing else.
 
-use proc_macro2::{TokenStream, TokenTree};
+use proc_macro2::TokenTree;
 use quote::{ToTokens, quote_spanned};
 use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
@@ -12,6 +12,7 @@ use syn::{
 use super::captures::changed_by;
 use super::types::slot;
 use super::{Form, USE_WITH};
+use crate::actor::handler::mentions;
 use crate::path::Casty;
 
 impl Form {
@@ -324,11 +325,11 @@ impl VisitMut for Body<'_> {
                 for arg in &mut args {
                     self.vanishing(true, |body| body.visit_expr_mut(arg));
                 }
-                if has_await(mac.tokens.clone()) {
+                if mentions(&mac.tokens, "await") {
                     mac.tokens = args.into_token_stream();
                 }
             }
-            Err(_) if has_await(mac.tokens.clone()) => {
+            Err(_) if mentions(&mac.tokens, "await") => {
                 let message = "a flow cannot await inside this macro: await the step before it, and pass its value";
                 self.report(&mac.path, message.to_owned());
             }
@@ -339,14 +340,6 @@ impl VisitMut for Body<'_> {
 
 fn has_attribute(expr: &Expr) -> bool {
     matches!(expr.to_token_stream().into_iter().next(), Some(TokenTree::Punct(first)) if first.as_char() == '#')
-}
-
-pub(super) fn has_await(tokens: TokenStream) -> bool {
-    tokens.into_iter().any(|token| match token {
-        TokenTree::Ident(ident) => ident == "await",
-        TokenTree::Group(group) => has_await(group.stream()),
-        TokenTree::Punct(_) | TokenTree::Literal(_) => false,
-    })
 }
 
 /// Returns the name in an expression: a text in quotes, or the last name of a type, a function or a constant. A variable gives `?`,

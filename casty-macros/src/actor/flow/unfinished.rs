@@ -5,6 +5,7 @@ use quote::quote;
 use syn::{Expr, ImplItemFn, Stmt};
 
 use crate::actor::block;
+use crate::actor::handler::mentions;
 use crate::fallback;
 use crate::path::Casty;
 use crate::recover::is_word;
@@ -31,7 +32,7 @@ fn replace(tokens: TokenStream) -> TokenStream {
             TokenTree::Ident(word) if word == "await" => {
                 replaced.extend(quote::quote_spanned!(word.span()=> into_value().unwrap()));
             }
-            TokenTree::Group(group) if !std::mem::take(&mut is_nested) && super::body::has_await(group.stream()) => {
+            TokenTree::Group(group) if !std::mem::take(&mut is_nested) && mentions(&group.stream(), "await") => {
                 let mut inner = Group::new(group.delimiter(), replace(group.stream()));
                 inner.set_span(group.span());
                 replaced.extend([TokenTree::Group(inner)]);
