@@ -272,6 +272,11 @@ impl Cluster {
         self.live().flat_map(of).collect()
     }
 
+    /// Returns the term of all replicas, by node and group.
+    pub fn terms(&self) -> BTreeMap<(usize, GroupId), u64> {
+        self.statuses().into_iter().map(|(replica, status)| (replica, status.term)).collect()
+    }
+
     /// Returns the number of data groups of which a node holds a replica.
     pub fn held(&self, number: usize) -> usize {
         self.node(number).groups().iter().filter(|(group, _)| *group != GroupId::META).count()

@@ -18,3 +18,4 @@ mod remote;
 mod singletons;
 mod splits;
 mod state;
+mod support;

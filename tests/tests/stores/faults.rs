@@ -1,9 +1,6 @@
 //! Tests failing stores.
 
-use std::sync::Arc;
-
 use casty::AskError;
-use casty::storage::MemoryEntityStore;
 use casty_tests::bank::*;
 use casty_tests::cluster::{DEADLINE, eventually};
 use casty_tests::rows::Way;
@@ -11,13 +8,9 @@ use futures_util::future::join;
 
 use super::support::Setup;
 
-async fn start() -> Setup {
-    Setup::start(Arc::new(MemoryEntityStore::new())).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn while_the_store_is_down_requests_fail_with_its_name_and_succeed_afterwards() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let accounts = setup.entities::<Account>("account", 0).await;
     let (live, cold) = (accounts.entity("live"), accounts.entity("cold"));
     assert_eq!(live.deposit(Deposit { amount: 1 }).await, Ok(1));
@@ -35,7 +28,7 @@ async fn while_the_store_is_down_requests_fail_with_its_name_and_succeed_afterwa
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_short_outage_of_the_store_fails_no_request() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let accounts = setup.entities::<Account>("account", 0).await;
     let account = accounts.entity("user");
     assert_eq!(account.deposit(Deposit { amount: 1 }).await, Ok(1));
@@ -56,7 +49,7 @@ async fn a_short_outage_of_the_store_fails_no_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_save_with_an_unknown_outcome_returns_unknown_and_the_outcome_is_visible_later() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let accounts = setup.entities::<Account>("account", 0).await;
     for (way, then) in [(Way::LosesSaves, 1), (Way::Mute, 11)] {
         let account = accounts.entity(format!("{way:?}"));
@@ -72,7 +65,7 @@ async fn a_save_with_an_unknown_outcome_returns_unknown_and_the_outcome_is_visib
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_answer_reveals_a_write_before_it_is_saved() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let accounts = setup.entities::<Account>("account", 0).await;
     let account = accounts.entity("user");
     assert_eq!(account.deposit(Deposit { amount: 1 }).await, Ok(1));

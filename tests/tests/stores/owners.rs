@@ -1,6 +1,5 @@
 //! Tests what happens when two nodes both consider themselves the owner of an entity.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use casty::AskError;
@@ -15,13 +14,9 @@ use futures_util::future::{join, join_all};
 
 use super::support::{LEDGER, List, Setup};
 
-async fn start() -> Setup {
-    Setup::start(Arc::new(MemoryEntityStore::new())).await
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_late_save_of_the_old_owner_is_applied_once_and_in_order() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let (caller, owner) = (0, 1);
     let lists = setup.entities::<List>("list", caller).await;
     let id = setup.cluster.ids_led_by(owner, &lists, "late").next().unwrap();
@@ -48,7 +43,7 @@ async fn a_late_save_of_the_old_owner_is_applied_once_and_in_order() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn several_late_saves_of_the_old_owner_are_applied_once_and_in_order() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let (caller, owner) = (0, 1);
     let lists = setup.entities::<List>("list", caller).await;
     let id = setup.cluster.ids_led_by(owner, &lists, "several").next().unwrap();
@@ -77,7 +72,7 @@ async fn several_late_saves_of_the_old_owner_are_applied_once_and_in_order() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_saved_by_a_crashed_owner_returns_unknown_while_the_store_is_down() {
-    let mut setup = start().await;
+    let mut setup = Setup::in_memory().await;
     let (caller, owner) = (0, 1);
     let accounts = setup.entities::<Account>("account", caller).await;
     let id = setup.cluster.ids_led_by(owner, &accounts, "saved").next().unwrap();
@@ -98,7 +93,7 @@ async fn a_write_saved_by_a_crashed_owner_returns_unknown_while_the_store_is_dow
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_that_the_old_owner_may_still_save_returns_unknown() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let (caller, owner) = (0, 1);
     let accounts = setup.entities::<Account>("account", caller).await;
     let id = setup.cluster.ids_led_by(owner, &accounts, "late").next().unwrap();
@@ -120,7 +115,7 @@ async fn a_write_that_the_old_owner_may_still_save_returns_unknown() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_without_a_majority_does_not_repeat_answers_from_the_store() {
-    let mut setup = start().await;
+    let mut setup = Setup::in_memory().await;
     let owner = 1;
     let mut depositing = Vec::new();
     let mut id = None;
@@ -146,7 +141,7 @@ async fn an_owner_without_a_majority_does_not_repeat_answers_from_the_store() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_that_finds_a_newer_row_reloads_it_and_keeps_the_order_of_requests() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let (caller, owner) = (0, 1);
     let lists = setup.entities::<List>("list", caller).await;
     let accounts = setup.entities::<Account>("account", caller).await;
@@ -185,7 +180,7 @@ async fn an_owner_that_finds_a_newer_row_reloads_it_and_keeps_the_order_of_reque
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_owner_without_a_majority_returns_unknown_although_its_write_was_saved() {
-    let setup = start().await;
+    let setup = Setup::in_memory().await;
     let (owner, other) = (1, 0);
     let [here, there] = [owner, other].map(|number| setup.entities::<Account>("account", number));
     let (here, there) = (here.await, there.await);
@@ -238,7 +233,7 @@ async fn a_node_without_the_store_gives_its_groups_to_other_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_singleton_moves_with_its_stored_state_without_a_call() {
-    let mut setup = start().await;
+    let mut setup = Setup::in_memory().await;
     let mut journals = Vec::new();
     for (_, node) in setup.cluster.live() {
         journals.push(node.singleton::<Journal>("journal").stored_in(LEDGER).start().await.unwrap());

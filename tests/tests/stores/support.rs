@@ -54,6 +54,11 @@ impl Setup {
         Self { cluster, ways, store }
     }
 
+    /// Starts three nodes with a store in memory.
+    pub(crate) async fn in_memory() -> Self {
+        Self::start(Arc::new(MemoryEntityStore::new())).await
+    }
+
     /// Returns the entities of a type for calls from one node.
     pub(crate) async fn entities<A: Registered + Persistent + FromId>(&self, name: &str, number: usize) -> Entities<A> {
         self.cluster.node(number).entities::<A>(name).stored_in(LEDGER).start().await.unwrap()

@@ -12,9 +12,7 @@ use casty_tests::bank::{Account, GetBalance};
 use casty_tests::cluster::{DEADLINE, insecure, node, ready};
 use tempfile::TempDir;
 
-async fn accounts(node: &Node) -> Entities<Account> {
-    node.entities("account").start().await.unwrap()
-}
+use crate::support::accounts;
 
 async fn balance(accounts: &Entities<Account>, id: &str) -> u64 {
     accounts.entity(id).balance(GetBalance).await.unwrap()

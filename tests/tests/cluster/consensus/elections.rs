@@ -12,16 +12,12 @@ const CALLERS: u64 = 32;
 const WRITES_EACH: u64 = 63;
 const ENTITIES: u64 = 4;
 
-fn terms(cluster: &Cluster) -> BTreeMap<(usize, GroupId), u64> {
-    cluster.statuses().into_iter().map(|(place, status)| (place, status.term)).collect()
-}
-
 #[tokio::test(start_paused = true)]
 async fn many_concurrent_calls_to_few_entities_are_answered_and_cause_no_election() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
     cluster.quiet().await;
-    let before = terms(&cluster);
+    let before = cluster.terms();
     let callers = (0..CALLERS).map(|caller| {
         let accounts = accounts[caller as usize % 3].clone();
         tokio::spawn(async move {
@@ -36,7 +32,7 @@ async fn many_concurrent_calls_to_few_entities_are_answered_and_cause_no_electio
     }
     let balances = join_all((0..ENTITIES).map(|n| accounts[0].ask(format!("user-{n}"), GetBalance))).await;
     assert_eq!(balances.into_iter().map(Result::unwrap).sum::<u64>(), CALLERS * WRITES_EACH);
-    assert_eq!(terms(&cluster), before);
+    assert_eq!(cluster.terms(), before);
 }
 
 #[tokio::test(start_paused = true)]
@@ -56,7 +52,7 @@ async fn a_partitioned_node_causes_no_election_when_it_returns() {
     })
     .await;
     let terms_of_others = || {
-        let all = terms(&cluster);
+        let all = cluster.terms();
         all.into_iter().filter(|((number, _), _)| others.contains(number)).collect::<BTreeMap<_, _>>()
     };
     eventually(DEADLINE, "the other nodes agree on the terms", || {

@@ -4,24 +4,21 @@ use std::fs;
 use std::path::Path;
 
 use casty::admin::inspect;
-use casty::cluster::Entities;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, ready};
 use casty_tests::fixtures::unpack;
+
+use crate::support::accounts;
 
 const USERS: u64 = 50;
 
 const MARKER: &str = "journal an earlier start of the machine";
 
-async fn accounts(cluster: &Cluster, number: usize) -> Entities<Account> {
-    cluster.node(number).entities::<Account>("account").start().await.unwrap()
-}
-
 /// Returns a stopped cluster with accounts, and its folders as a loss of power would have left them.
 async fn blackout() -> (Cluster, Folders) {
     let (folders, copies) = (Folders::new(3), Folders::new(3));
     let mut cluster = Cluster::start_in_with(&folders, casty_tests::cluster::steady).await;
-    let accounts = accounts(&cluster, 0).await;
+    let accounts = accounts(cluster.node(0)).await;
     cluster.replicated(3).await;
     for user in 0..USERS {
         assert_eq!(accounts.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
@@ -41,7 +38,7 @@ async fn assert_serves_all_accounts(cluster: &Cluster) {
     for (_, node) in cluster.live() {
         ready(node).await;
     }
-    let accounts = accounts(cluster, 0).await;
+    let accounts = accounts(cluster.node(0)).await;
     for user in 0..USERS {
         let account = accounts.entity(format!("user-{user}"));
         assert_eq!(account.ask(Deposit { amount: 1 }).timeout(DEADLINE).await, Ok(user + 1));
@@ -74,7 +71,7 @@ async fn nodes_with_damaged_journals_get_their_entries_from_the_last_one() {
 async fn a_follower_that_does_not_know_of_its_lost_entries_gets_them_again() {
     let (folders, earlier) = (Folders::new(3), Folders::new(1));
     let mut cluster = Cluster::start_in_with(&folders, casty_tests::cluster::steady).await;
-    let accounts = accounts(&cluster, 0).await;
+    let accounts = accounts(cluster.node(0)).await;
     cluster.replicated(3).await;
     cluster.quiet().await;
     let copy = |from: &Path, to: &Path| {

@@ -5,7 +5,7 @@ use std::sync::mpsc::{Sender, channel};
 
 use casty::GroupId;
 use casty::admin::{RecoverError, inspect, recover};
-use casty::cluster::{Durability, Entities, Node};
+use casty::cluster::{Durability, Entities};
 use casty::storage::BackupError;
 use casty::storage::{DiskStores, Identity, StoreError, Stores};
 use casty_tests::bank::*;
@@ -13,9 +13,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, node, ready};
 use casty_tests::load::Load;
 use tempfile::TempDir;
 
-async fn accounts(node: &Node) -> Entities<Account> {
-    node.entities::<Account>("account").start().await.unwrap()
-}
+use crate::support::accounts;
 
 /// Starts a cluster of one node in a recovered folder.
 pub(crate) async fn alone(name: &str, folder: &Path) -> Cluster {

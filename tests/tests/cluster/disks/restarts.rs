@@ -1,22 +1,19 @@
 //! Nodes that stop and restart in their folders.
 
 use casty::base::BoxError;
-use casty::cluster::Entities;
 use casty::machine::StateMachine;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 use casty_tests::load::Load;
 use futures_util::future::try_join_all;
 
-async fn accounts(cluster: &Cluster, number: usize) -> Entities<Account> {
-    cluster.node(number).entities::<Account>("account").start().await.unwrap()
-}
+use crate::support::accounts;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answered_writes_survive_a_restart_of_all_nodes() {
     let folders = Folders::new(3);
     let mut cluster = Cluster::start_in(&folders).await;
-    let before = accounts(&cluster, 0).await;
+    let before = accounts(cluster.node(0)).await;
     for user in 0..100 {
         assert_eq!(before.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
     }
@@ -27,7 +24,7 @@ async fn answered_writes_survive_a_restart_of_all_nodes() {
         cluster.start_again(&folders, (0..3).map(|number| (number + round) % 3)).await;
         let again: Vec<_> = cluster.live().map(|(_, node)| node.me().key).collect();
         assert_eq!(again, keys, "the nodes keep their identities");
-        let accounts = accounts(&cluster, round % 3).await;
+        let accounts = accounts(cluster.node(round % 3)).await;
         for user in 0..100 {
             let expected = user + round as u64 - 1;
             let account = accounts.entity(format!("user-{user}"));
@@ -44,12 +41,12 @@ async fn a_rolling_restart_loses_nothing_and_no_request_fails() {
     let mut cluster = Cluster::start_in(&folders).await;
     for number in 0..3 {
         let caller = cluster.other_than(&[number]);
-        let load = Load::start(&accounts(&cluster, caller).await, 8);
+        let load = Load::start(&accounts(cluster.node(caller)).await, 8);
         cluster.take(number).shutdown().await;
         let written = load.written();
         eventually(DEADLINE, "the others answer writes", || load.written() > written + 100).await;
         cluster.start_again(&folders, [number]).await;
-        let restarted = accounts(&cluster, number).await;
+        let restarted = accounts(cluster.node(number)).await;
         for (id, balance) in load.finish().await {
             assert_eq!(restarted.entity(id.as_str()).balance(GetBalance).await, Ok(balance));
             assert_eq!(restarted.entity(id).withdraw(Withdraw { amount: balance }).await, Ok(0));

@@ -2,19 +2,16 @@
 
 use std::time::Duration;
 
-use casty::cluster::Entities;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, node, ready};
 use casty_tests::fixtures::unpack;
 use futures_util::future::{join_all, select_all};
 use tokio::time::timeout;
 
+use crate::support::accounts;
+
 /// How long a test checks that a cluster does not become ready.
 const WATCHED: Duration = Duration::from_secs(2);
-
-async fn accounts(cluster: &Cluster, number: usize) -> Entities<Account> {
-    cluster.node(number).entities::<Account>("account").start().await.unwrap()
-}
 
 /// Marks the file of a node as the first release did it: its machine stopped before the file was synced, and any part may be missing.
 fn mark_unsynced(folders: &Folders, number: usize) {
@@ -25,7 +22,7 @@ fn mark_unsynced(folders: &Folders, number: usize) {
 async fn a_node_with_unsynced_writes_joins_as_a_new_node_and_nothing_is_lost() {
     let folders = Folders::new(3);
     let mut cluster = Cluster::start_in(&folders).await;
-    let before = accounts(&cluster, 0).await;
+    let before = accounts(cluster.node(0)).await;
     for user in 0..50 {
         assert_eq!(before.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
     }
@@ -39,7 +36,7 @@ async fn a_node_with_unsynced_writes_joins_as_a_new_node_and_nothing_is_lost() {
     assert_ne!(again[1], keys[1], "the node has a new identity, because it may have lost a vote");
     // The new node has all replicas as well.
     cluster.crash(0);
-    let after = accounts(&cluster, 1).await;
+    let after = accounts(cluster.node(1)).await;
     for user in 0..50 {
         let account = after.entity(format!("user-{user}"));
         assert_eq!(account.balance(GetBalance).timeout(DEADLINE).await, Ok(user));
@@ -61,7 +58,7 @@ async fn a_journal_of_bcbb309_is_read() {
 /// Starts a cluster, writes some accounts, and stops all machines at once. Then starts two nodes again, which wait for the third.
 async fn after_a_blackout(folders: &Folders) -> Cluster {
     let mut cluster = Cluster::start_in(folders).await;
-    let accounts = accounts(&cluster, 0).await;
+    let accounts = accounts(cluster.node(0)).await;
     for user in 0..50 {
         assert_eq!(accounts.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
     }
@@ -77,7 +74,7 @@ async fn after_a_blackout(folders: &Folders) -> Cluster {
 }
 
 async fn assert_has_all_accounts(cluster: &Cluster) {
-    let accounts = accounts(cluster, 1).await;
+    let accounts = accounts(cluster.node(1)).await;
     for user in 0..50 {
         let account = accounts.entity(format!("user-{user}"));
         assert_eq!(account.balance(GetBalance).timeout(DEADLINE).await, Ok(user));
@@ -115,7 +112,7 @@ async fn a_cluster_does_not_start_if_a_majority_has_unsynced_writes() {
     for lost in [&[0, 1][..], &[0, 1, 2]] {
         let folders = Folders::new(3);
         let mut cluster = Cluster::start_in(&folders).await;
-        assert_eq!(accounts(&cluster, 0).await.ask("user", Deposit { amount: 1 }).await, Ok(1));
+        assert_eq!(accounts(cluster.node(0)).await.ask("user", Deposit { amount: 1 }).await, Ok(1));
         cluster.stop().await;
         lost.iter().for_each(|number| mark_unsynced(&folders, *number));
         cluster.begin_restart(&folders, 0..3).await;

@@ -1,8 +1,5 @@
 //! Large messages must not delay consensus.
 
-use std::collections::BTreeMap;
-
-use casty::GroupId;
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE};
 use futures_util::future::join_all;
@@ -36,17 +33,12 @@ impl Sink {
     }
 }
 
-/// Returns the term of every replica.
-fn terms(cluster: &Cluster) -> BTreeMap<(usize, GroupId), u64> {
-    cluster.statuses().into_iter().map(|(replica, status)| (replica, status.term)).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sixty_four_mib_of_messages_from_each_node_cause_no_election() {
     let cluster = Cluster::start(3).await;
     let sinks = cluster.entities::<Sink>("sink").await;
     cluster.quiet().await;
-    let before = terms(&cluster);
+    let before = cluster.terms();
     cluster.network.slow_down(BYTES_A_SECOND);
     let leaders = cluster.node(0).leaders();
     let much = "x".repeat(MESSAGE_BYTES);
@@ -59,6 +51,6 @@ async fn sixty_four_mib_of_messages_from_each_node_cause_no_election() {
     });
     let poured = timeout(DEADLINE, join_all(pouring)).await.unwrap();
     assert!(poured.iter().all(|answer| *answer == Ok(MESSAGE_BYTES as u64)), "{poured:?}");
-    assert_eq!(terms(&cluster), before);
+    assert_eq!(cluster.terms(), before);
     assert_eq!(cluster.node(0).leaders(), leaders);
 }

@@ -6,16 +6,14 @@ mod causes;
 mod obstacles;
 mod recovery;
 
-use casty::cluster::{Entities, Node, NodeConfig};
-use casty_tests::bank::{Account, Deposit, GetBalance};
+use casty::cluster::{Node, NodeConfig};
+use casty_tests::bank::{Deposit, GetBalance};
 use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::support::accounts;
 
 fn one_group(config: NodeConfig) -> NodeConfig {
     config.groups(1)
-}
-
-async fn accounts(node: &Node) -> Entities<Account> {
-    node.entities("account").start().await.unwrap()
 }
 
 /// Deposits its number into each of so many accounts.
