@@ -104,7 +104,8 @@ pub(crate) struct View {
 impl Head {
     /// Returns whether this history of the group has sent the batch with this position, and has confirmed no later one.
     pub(crate) fn knows(&self, position: Position) -> bool {
-        self.confirmed == Some(position) || self.announced.contains(&position)
+        // The head of a restored cluster keeps the positions of the earlier cluster until its first batch.
+        position.cluster == self.cluster && (self.confirmed == Some(position) || self.announced.contains(&position))
     }
 
     /// Returns whether the sink lacks changes, apart from the refused ones.
@@ -192,5 +193,20 @@ impl SharedState {
     /// Returns a receiver that changes with each step of a mirror, and when one without waiting marks gets a mark.
     pub(crate) fn watch_mirrors(&self) -> watch::Receiver<()> {
         self.lock().mirror_news.subscribe()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_a_restored_cluster_knows_no_position_of_the_earlier_one() {
+        let confirmed = Position { cluster: 1, number: 6, token: 60 };
+        let announced = Position { cluster: 1, number: 7, token: 70 };
+        let earlier = Head { cluster: 1, confirmed: Some(confirmed), announced: vec![announced], ..Head::default() };
+        assert!(earlier.knows(confirmed) && earlier.knows(announced));
+        let restored = Head { cluster: 2, ..earlier };
+        assert!(!restored.knows(confirmed) && !restored.knows(announced));
     }
 }
