@@ -125,11 +125,11 @@ impl EntityMeters {
 
     /// Returns the name of each message, how often its handler has failed, and the counts of its [`Tally`]. A name can occur twice.
     pub(crate) fn handlers(&self) -> Vec<(&'static str, u64, Vec<u64>)> {
-        self.messages
-            .read()
-            .values()
-            .map(|it| (it.name, it.panics.load(Ordering::Relaxed), it.times.counts()))
-            .collect()
+        let figures = |it: &Arc<MessageMeters>| (it.name, it.panics.load(Ordering::Relaxed), it.times.counts());
+        let mut handlers: Vec<_> = self.messages.read().values().map(figures).collect();
+        // Addresses differ between processes. Nodes send this list to each other, and a seed must determine what they send.
+        handlers.sort_unstable();
+        handlers
     }
 
     /// Counts an entity that has started.

@@ -75,16 +75,28 @@ fn earlier_tasks_in_the_process_do_not_change_a_run() {
 /// itself.
 const PRINT_VARIABLE: &str = "CASTY_PRINT_FINGERPRINT";
 
-#[test]
-fn two_processes_produce_the_same_run() {
-    let mine = run(3).fingerprint.to_string();
+/// Checks that the test with this name has the same run in another process.
+fn assert_same_in_another_process(test: &str, run: &Passed) {
+    let mine = run.fingerprint.to_string();
     if std::env::var_os(PRINT_VARIABLE).is_some() {
         println!("{mine}");
         return;
     }
-    let this_test = ["--exact", "determinism::two_processes_produce_the_same_run", "--nocapture"];
     let program = std::env::current_exe().unwrap();
-    let other = Command::new(program).args(this_test).env(PRINT_VARIABLE, "1").output().unwrap();
+    let other = Command::new(program).args(["--exact", test, "--nocapture"]).env(PRINT_VARIABLE, "1").output().unwrap();
     let output = String::from_utf8_lossy(&other.stdout);
     assert!(output.lines().any(|line| line == mine), "here: {mine}; there: {output}");
+}
+
+#[test]
+fn two_processes_produce_the_same_run() {
+    assert_same_in_another_process("determinism::two_processes_produce_the_same_run", &run(3));
+}
+
+/// During a deploy, nodes send each other the figures of their handlers, which they keep by addresses.
+#[test]
+fn two_processes_produce_the_same_deploy() {
+    let sim = Sim::mixed().faults(Faults::orderly()).lasting(Duration::from_secs(3));
+    let run = sim.run_one(6, Scenario::rollbacks).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_same_in_another_process("determinism::two_processes_produce_the_same_deploy", &run);
 }
