@@ -10,7 +10,7 @@ use futures_util::future::AbortHandle;
 
 use super::agenda::{Agenda, Due};
 use super::places::Places;
-use super::review::Review;
+use super::review::{self, Review};
 use super::sweep::Sweep;
 use super::turn::{Completion, Failed, Outlook, REMINDER_WAITS, Request, Setback, Turn, longest_delay};
 use crate::base::{EntityId, StableMap};
@@ -413,7 +413,7 @@ impl Reminders {
 
     /// Takes the commit of a row.
     pub(super) fn put(&mut self, name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) -> io::Result<()> {
-        self.review.committed(name, row, turn);
+        review::judge(name, row, turn);
         self.changed(name, Some(row.timing), turn)
     }
 
@@ -448,6 +448,9 @@ impl Reminders {
             // A setting that has waited behind a discarded firing stays.
             None => turn.table.entity_row(row)?.map(|stored| stored.timing),
         };
+        if let Some(timing) = timing {
+            review::judge_move(row, timing, turn)?;
+        }
         self.changed(row, timing, turn)?;
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
         match firing.phase {

@@ -2,7 +2,8 @@
 //! this program cannot continue. A review makes them due, and [`Ahead`] then decides again.
 //!
 //! Only its content tells such a row from the others. So a review reads all reminders of a type, a page at a time: when the runner starts,
-//! and whenever the time goes back. A record that was under way then may come after its page, so such a row is judged at its commit.
+//! and whenever the time goes back. Each later commit is judged too: it may have been under way then, or it may carry over a time that an
+//! earlier leader has stored.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,8 +26,6 @@ pub(super) struct Review {
     left: BTreeMap<u32, Span>,
     /// The uptime at which the next page is read.
     next_at: u64,
-    /// The latest time at which the runner has seemed to have started.
-    started_at: u64,
 }
 
 impl Review {
@@ -35,20 +34,8 @@ impl Review {
         self.left = types.map(|entity_type| (entity_type, Span::default())).collect();
     }
 
-    /// Takes the commit of a row. No run is decoded here unless the time has gone back.
-    pub(super) fn committed(&self, name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
-        let has_gone_back = self.started_at + turn.uptime > turn.now + TOLERANCE.as_millis() as u64;
-        // A setting that has waited behind a run keeps its time, which the clock of an earlier leader may have given it.
-        let may_have_waited =
-            || !RunRow::is_in(&row.content) && (turn.flows)(name.entity_type).is_some_and(|flows| !flows.is_empty());
-        if row.timing.due > turn.now && (has_gone_back || may_have_waited()) {
-            judge(name, row, turn);
-        }
-    }
-
     /// Reads a page if one is due. Returns the time of the next one.
     pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
-        self.started_at = self.started_at.max(turn.now.saturating_sub(turn.uptime));
         if self.next_at <= turn.uptime
             && let Some(entity_type) = self.next_type(turn)
             && let Some(span) = self.left.remove(&entity_type)
@@ -72,12 +59,30 @@ impl Review {
     }
 }
 
+/// Takes the commit of a move.
+pub(super) fn judge_move(name: &RowName, timing: Timing, turn: &mut Turn<'_>) -> io::Result<()> {
+    if is_planned_ahead(timing, turn.now)
+        && let Some(row) = turn.table.entity_row(name)?
+    {
+        judge(name, &row, turn);
+    }
+    Ok(())
+}
+
 /// Makes a row due if it must not wait for its time.
-fn judge(name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
-    let is_later = row.timing.due > turn.now + TOLERANCE.as_millis() as u64;
-    // The sweep brings back the rows that have failed.
-    let is_untried = row.timing.failed == 0 && row.timing.lost == 0;
-    if is_later && is_untried && Ahead::of(&row.content, (turn.flows)(name.entity_type), turn.now) != Ahead::Waits {
+pub(super) fn judge(name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
+    if !is_planned_ahead(row.timing, turn.now) {
+        return;
+    }
+    let flows = (turn.flows)(name.entity_type);
+    // Most reminders belong to types without flows, and need not be decoded.
+    let may_be_of_flow = RunRow::is_in(&row.content) || flows.is_some_and(|flows| !flows.is_empty());
+    if may_be_of_flow && Ahead::of(&row.content, flows, turn.now) != Ahead::Waits {
         turn.shift(name.clone(), row.number, Timing { due: turn.now, ..Timing::default() }, "");
     }
+}
+
+/// Returns whether a row waits for its first attempt. The sweep brings back the rows that have failed.
+fn is_planned_ahead(timing: Timing, now: u64) -> bool {
+    timing.due > now + TOLERANCE.as_millis() as u64 && timing.failed == 0 && timing.lost == 0
 }

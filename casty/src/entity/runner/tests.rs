@@ -497,6 +497,32 @@ fn a_setting_that_has_waited_behind_a_run_begins_under_a_leader_that_never_saw_t
     assert!(test.requests.iter().map(|request| &request.row).eq([&waited]));
 }
 
+/// A record can carry over a time from the earlier row of its run, such as that of a retry which a deadline had hidden.
+#[test]
+fn a_run_that_is_stored_again_continues_under_a_leader_that_never_saw_the_wrong_clock() {
+    let mut test = Test::new();
+    test.wait(1);
+    let due = test.run("due", 1, Kind::Run, test.now + HOUR);
+    test.run("asleep", 1, Kind::Sleep, test.now + HOUR);
+    test.commit();
+    test.commit();
+    assert!(test.requests.iter().map(|request| &request.row).eq([&due]));
+}
+
+#[test]
+fn a_run_continues_if_its_move_was_under_way_when_the_clock_was_set_back() {
+    let mut test = Test::new();
+    test.steer(Course::Stopped);
+    let due = test.run("due", 1, Kind::Run, test.now);
+    let mut test = test.next_leader();
+    let number = test.row(&due).number;
+    let ahead = Timing { due: test.now + HOUR, ..Timing::default() };
+    test.moves = vec![Move { row: due.clone(), number, to: Some((ahead, String::new())) }];
+    test.commit();
+    test.commit();
+    assert_eq!(test.row(&due).timing.due, test.now);
+}
+
 #[test]
 fn a_new_leader_fails_the_waiting_runs_of_a_missing_version_without_asking_their_entities() {
     let mut test = Test::new();
