@@ -472,6 +472,15 @@ fn a_run_that_names_no_time_continues_after_a_clock_that_was_ahead() {
     }
 }
 
+/// Commits two runs that are planned an hour ahead, of which one sleeps.
+fn assert_only_a_run_that_names_no_time_fires(mut test: Test) {
+    let due = test.run("due", 1, Kind::Run, test.now + HOUR);
+    test.run("asleep", 1, Kind::Sleep, test.now + HOUR);
+    test.commit();
+    test.commit();
+    assert!(test.requests.iter().map(|request| &request.row).eq([&due]));
+}
+
 #[test]
 fn a_run_continues_if_its_record_was_under_way_when_the_clock_was_set_back() {
     let mut test = Test::new();
@@ -479,11 +488,7 @@ fn a_run_continues_if_its_record_was_under_way_when_the_clock_was_set_back() {
     test.wait(1);
     test.now -= HOUR;
     test.wait(1);
-    let due = test.run("due", 1, Kind::Run, test.now + HOUR);
-    test.run("asleep", 1, Kind::Sleep, test.now + HOUR);
-    test.commit();
-    test.commit();
-    assert!(test.requests.iter().map(|request| &request.row).eq([&due]));
+    assert_only_a_run_that_names_no_time_fires(test);
 }
 
 #[test]
@@ -502,11 +507,7 @@ fn a_setting_that_has_waited_behind_a_run_begins_under_a_leader_that_never_saw_t
 fn a_run_that_is_stored_again_continues_under_a_leader_that_never_saw_the_wrong_clock() {
     let mut test = Test::new();
     test.wait(1);
-    let due = test.run("due", 1, Kind::Run, test.now + HOUR);
-    test.run("asleep", 1, Kind::Sleep, test.now + HOUR);
-    test.commit();
-    test.commit();
-    assert!(test.requests.iter().map(|request| &request.row).eq([&due]));
+    assert_only_a_run_that_names_no_time_fires(test);
 }
 
 #[test]
