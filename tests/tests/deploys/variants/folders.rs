@@ -83,23 +83,31 @@ async fn a_deploy_beside_a_released_node_becomes_reversible_when_the_level_rises
     for number in [0, 1] {
         restart(&mut cluster, &folders, number, second::program).await;
     }
-    // The released node has the older program, so it leaves these entities to the others.
+    // The released node would run new entities of its own groups with the older program. It gets no further group.
     let updated = orders(&cluster, 0).await;
-    for id in PLACES.into_iter().chain(["plain"]) {
-        updated.ask(id, Put(id.to_owned())).await.unwrap();
+    let mut ids = Vec::new();
+    eventually(DEADLINE, "an updated node leads a group", || {
+        ids = cluster.ids_led_by(0, &updated, "order").take(4).collect();
+        ids.len() == 4
+    })
+    .await;
+    let [field, key, tag, plain] = std::array::from_fn(|number| ids[number].as_str());
+    for (id, place) in [(field, "field"), (key, "key"), (tag, "tag"), (plain, "plain")] {
+        updated.ask(id, Put(place.to_owned())).await.unwrap();
     }
-    let shown = orders(&cluster, 2).await.ask("tag", Show).await.unwrap();
+    let shown = orders(&cluster, 2).await.ask(tag, Show).await.unwrap();
+    assert_eq!(shown, "(Open, None, Some(Held))");
     assert_eq!(cluster.node(0).level(), 2);
     finding(cluster.node(0), Health::Ok, "This deploy is one-way").await;
 
     restart(&mut cluster, &folders, 2, second::program).await;
     eventually(DEADLINE, "the level rises", || cluster.live().all(|(_, node)| node.level() == NEWEST_LEVEL)).await;
     // No node runs the type at this level before the cluster has its `back_to`.
-    assert_eq!(orders(&cluster, 2).await.ask("tag", Show).await.unwrap(), shown);
+    assert_eq!(orders(&cluster, 2).await.ask(tag, Show).await.unwrap(), shown);
     for number in 0..3 {
         restart(&mut cluster, &folders, number, first::program).await;
     }
     let older = orders(&cluster, 0).await;
-    assert_eq!(older.ask("plain", Show).await.unwrap(), "(Open, Some((Open, 1)), None)");
-    assert_waits(older.ask("field", Show).await, 2);
+    assert_eq!(older.ask(plain, Show).await.unwrap(), "(Open, Some((Open, 1)), None)");
+    assert_waits(older.ask(field, Show).await, 2);
 }
