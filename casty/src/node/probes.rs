@@ -108,9 +108,10 @@ impl Node {
         topology.iter().flat_map(|now| now.nodes()).map(|(key, entry)| (*key, entry.id.clone())).collect()
     }
 
-    /// Returns whether the node has stopped taking requests.
+    /// Returns whether the node has stopped taking requests. It may still finish those of its handlers.
     pub(crate) fn is_closed(&self) -> bool {
-        self.inner.core.router().is_closed()
+        let router = self.inner.core.router();
+        router.is_closing() || router.is_closed()
     }
 
     /// Returns the planned voters of each group, as far as this node knows.

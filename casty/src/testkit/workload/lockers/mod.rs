@@ -155,7 +155,10 @@ impl Lockers {
             }
             Err(AskError::Handler(())) => {}
             Err(_) if client.has_seen_failures() || !client.goes_on() => {}
-            Err(error) => client.violates("a sink delays and refuses no write", format!("locker {locker}: {error:?}")),
+            Err(error) => {
+                let how = format!("locker {locker}, asked on {}: {error:?}", client.node().id());
+                client.violates("a sink delays and refuses no write", how);
+            }
         }
     }
 
