@@ -56,6 +56,13 @@ impl EntityTypes {
         for_variants.or(known.back_to.get(&stored).copied()).unwrap_or(stored)
     }
 
+    /// Returns whether the declaration of a type, as this node has it, ends before a version.
+    pub(crate) fn lacks_declaration(&self, entity_type: u32, version: u32) -> bool {
+        let declared = self.declared.read();
+        let newest = declared.get(&entity_type).and_then(|known| known.declaration.state.last());
+        newest.is_some_and(|shape| shape.version < version)
+    }
+
     /// Returns the types that have had several versions.
     pub(crate) fn with_versions(&self) -> Vec<Versions> {
         let versions = |(&tag, Declared { declaration, back_to, variants, .. }): (&u32, &Declared)| {

@@ -3,7 +3,7 @@
 //! Each state has a *stamp*, which grows with the time, and names the state from which it was made. So the states form trees. A branch
 //! begins where a proposal was lost, or where the cluster has gone back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -81,12 +81,6 @@ impl Journal {
         state
             .and_then(|state| state.content.as_ref())
             .ok_or_else(|| format!("locker {locker} never had the state {stamp}"))
-    }
-
-    /// Returns the lockers that have had a note, which only version 2 sets.
-    pub(super) fn written_by_version_2(&self) -> BTreeSet<u64> {
-        let has_note = |state: &&State| state.content.as_ref().is_some_and(|content| content.note != 0);
-        self.states.values().filter(has_note).map(|state| state.locker).collect()
     }
 
     /// Notes that a client or the sink has got a state. Fails if one of them has also got a state of another branch.

@@ -95,7 +95,6 @@ impl Lockers {
         let removals = self.removals();
         let result = timeout(PATIENCE, mirror.caught_up()).await.map_err(|_| "the mirror has not caught up")?;
         self.note_losses(client);
-        let sink_has_refused = !self.server.lock().refused.is_empty();
         match &result {
             Ok(()) if self.removals() == removals && !client.may_miss_writes() => {
                 client.note("the mirror has caught up");
@@ -112,26 +111,12 @@ impl Lockers {
                 }
                 self.copy(mirror, client, &format!("because {cause}")).await;
             }
-            Err(error @ MirrorError::Refused { .. })
-                if !sink_has_refused && !self.may_lack_declaration(mirror, client).await =>
-            {
+            Err(error @ MirrorError::Refused { .. }) if self.server.lock().refused.is_empty() => {
                 client.violates("each program can mirror each locker", error.to_string());
             }
             _ => {}
         }
         Ok(result?)
-    }
-
-    /// Returns whether a leader may have refused rows only because it has not heard of their version yet. After a failure, its copy of the
-    /// meta group can be behind its data group. The final check still demands these rows.
-    async fn may_lack_declaration(&self, mirror: &Mirror, client: &Client) -> bool {
-        if self.journal().written_by_version_2().is_empty() || !client.has_seen_failures() {
-            return false;
-        }
-        // A listing that fails among the faults shows no other locker.
-        let Ok(Ok(rows)) = timeout(PATIENCE, mirror.refused()).await else { return true };
-        let newer = self.journal().written_by_version_2();
-        rows.iter().all(|row| row.id.as_str().parse().is_ok_and(|locker| newer.contains(&locker)))
     }
 
     /// Counts the events by which the sink can lose a row that it had.

@@ -10,9 +10,10 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join;
 use rand::RngExt;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::base::{BUCKETS, ThreadRng, line};
+use crate::codec::fields::version_of;
 use crate::codec::stack;
 use crate::entity::table::mirrors::{Action, Head, MirrorStep, ReadEntity, View};
 use crate::entity::table::{SharedState, encode_mirror_step};
@@ -31,6 +32,9 @@ const SINK_TIMEOUT_MAX: Duration = Duration::from_secs(960);
 
 /// A batch that is under way for this long has not crashed its leader.
 const SURVIVED_AFTER: Duration = Duration::from_secs(1);
+
+/// How long a leader waits to hear of the version of a row.
+const DECLARATION_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A data group under one leadership of this node.
 #[derive(Clone)]
@@ -68,6 +72,8 @@ pub(super) struct Link {
     /// The last position that was read from the sink, or written to it.
     position: Option<Position>,
     write_timeout: Duration,
+    /// Whether a declaration has not arrived in time. The meta group may have lost it, so later batches do not wait.
+    has_waited_in_vain: bool,
 }
 
 impl Led {
@@ -97,7 +103,16 @@ impl Link {
         let view = led.table.mirror(&name);
         let now = mirroring.now_ms();
         let since_ms = view.head.and_then(|head| head.behind_since_ms).map_or(now, |since| since.min(now));
-        Self { mirroring, name, led, revision: view.revision, since_ms, position: None, write_timeout: SINK_TIMEOUT }
+        Self {
+            mirroring,
+            name,
+            led,
+            revision: view.revision,
+            since_ms,
+            position: None,
+            write_timeout: SINK_TIMEOUT,
+            has_waited_in_vain: false,
+        }
     }
 
     /// Returns the present state, if nobody else has changed the head.
@@ -176,6 +191,7 @@ impl Link {
         head: &Head,
         entities: Vec<ReadEntity>,
     ) -> Result<(Position, Delivery), Setback> {
+        self.await_declarations(program, &entities).await;
         let number = head.last_number.saturating_add(1).max(self.mirroring.now_ms().saturating_mul(1_000));
         let position = Position { cluster: self.cluster(), number, token: ThreadRng.random() };
         self.commit(Action::Announce { seen: self.position, position }).await?;
@@ -213,6 +229,22 @@ impl Link {
         }
         self.position = Some(position);
         Ok((position, delivery))
+    }
+
+    /// Waits until this node has heard of the versions of these entities. Its copy of the meta group can be behind its data group, and
+    /// without the `back_to` of a version it would refuse rows that it can read.
+    async fn await_declarations(&mut self, program: &Program, entities: &[ReadEntity]) {
+        if self.has_waited_in_vain {
+            return;
+        }
+        let types = self.mirroring.replicas.entity_types();
+        let is_ahead = |entity: &ReadEntity| {
+            let version = entity.state.as_ref().and_then(|(state, _)| version_of(state));
+            version.is_some_and(|version| types.lacks_declaration(entity.entity_type, version))
+                && program.types.contains_key(&entity.entity_type)
+        };
+        let deadline = Instant::now() + DECLARATION_WAIT_MAX;
+        self.has_waited_in_vain = !self.mirroring.core.wait_until(deadline, || !entities.iter().any(is_ahead)).await;
     }
 
     async fn write(&mut self, program: &Program, batch: &Batch) -> Result<(), SinkError> {
