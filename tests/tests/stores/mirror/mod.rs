@@ -11,7 +11,7 @@ mod views;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use casty::data::Map;
 use casty::mirror::{Batch, Mirror, MirrorError, Position, PostgresSink, Sink, SinkError, SinkFuture, Source};
@@ -166,8 +166,20 @@ impl Stage {
     /// Returns the lines that `psql` prints for these statements.
     #[track_caller]
     fn sql(&self, statements: &str) -> Vec<String> {
-        let printed = self.server.psql(&format!("\\set ON_ERROR_STOP on\nSET search_path = reports;\n{statements}"));
-        printed.unwrap().lines().map(str::to_owned).collect()
+        self.try_sql(statements).unwrap().lines().map(str::to_owned).collect()
+    }
+
+    /// Runs one statement that locks several tables. It can deadlock with a batch of the mirror, and PostgreSQL then ends one of the two.
+    #[track_caller]
+    fn sql_with_locks(&self, statement: &str) {
+        let begun = Instant::now();
+        while let Err(printed) = self.try_sql(statement) {
+            assert!(printed.contains("deadlock detected") && begun.elapsed() < DEADLINE, "{printed}");
+        }
+    }
+
+    fn try_sql(&self, statements: &str) -> Result<String, String> {
+        self.server.psql(&format!("\\set ON_ERROR_STOP on\nSET search_path = reports;\n{statements}"))
     }
 
     async fn client(&self) -> Client {

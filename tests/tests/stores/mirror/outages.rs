@@ -42,7 +42,7 @@ async fn a_dropped_schema_or_table_is_filled_again() {
     }
     stage.caught_up().await.unwrap();
     for dropped in ["SCHEMA reports", "TABLE casty_entries", "TABLE casty_entities"] {
-        stage.sql(&format!("DROP {dropped} CASCADE"));
+        stage.sql_with_locks(&format!("DROP {dropped} CASCADE"));
         stage.assert_equals_export().await;
         assert_eq!(stage.sql("SELECT count(*) FROM account_lines"), ["24"]);
     }

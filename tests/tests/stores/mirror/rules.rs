@@ -94,7 +94,7 @@ async fn a_refused_sweep_deletes_the_other_rows_and_lets_changes_pass() {
     while stage.sql("SELECT sum(cents) FROM account") != ["20"] {
         assert!(looks.tick().await < begun + DEADLINE, "the changes have not arrived");
     }
-    stage.sql("DROP TABLE held");
+    stage.sql_with_locks("DROP TABLE held");
     stage.assert_equals_export().await;
 }
 
@@ -135,7 +135,8 @@ async fn old_rows_on_top_of_a_new_copy_stop_the_mirror() {
     for table in ["casty_entries", "casty_entities"] {
         ann.book(1, 1).await.unwrap();
         stage.caught_up().await.unwrap();
-        stage.sql(&format!("CREATE TABLE public.dump AS TABLE {table}; DROP SCHEMA reports CASCADE"));
+        stage.sql(&format!("CREATE TABLE public.dump AS TABLE {table}"));
+        stage.sql_with_locks("DROP SCHEMA reports CASCADE");
         stage.caught_up().await.unwrap();
         ann.erase().await.unwrap();
         stage.assert_equals_export().await;
