@@ -79,8 +79,10 @@ pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
 pub(crate) use self::time::CLOCK_TOLERANCE;
 pub(crate) use crate::base::{millis, time_of};
 // The samples of the formats need these.
+#[cfg(any(test, feature = "sim"))]
+pub(crate) use self::flows::Answer;
 #[cfg(feature = "sim")]
-pub(crate) use self::flows::{Answer, samples};
+pub(crate) use self::flows::samples;
 #[cfg(feature = "sim")]
 pub(crate) use self::{keys::StoredReply, maps::entry_name};
 use crate::base::{EntityId, Level, RequestId, ThreadRng};

@@ -7,7 +7,9 @@ use futures_util::StreamExt;
 use tokio::time::Instant;
 
 use super::clock::STEP;
+#[cfg(feature = "sim")]
 use super::fault::Fault;
+#[cfg(feature = "sim")]
 use super::long_fault::LongFault;
 use super::{Cluster, FaultKind, Faults, Sim};
 use crate::base::{NodeKey, StableMap, repetitions};
@@ -153,6 +155,7 @@ fn a_held_thread_is_a_failure_only_if_it_causes_an_election() {
     }
 }
 
+#[cfg(feature = "sim")]
 #[test]
 fn a_cluster_that_is_stopped_before_its_first_rise_starts_again_and_takes_maps() {
     let faults = Faults::none().with(FaultKind::EarlyStop);
@@ -165,6 +168,7 @@ fn a_cluster_that_is_stopped_before_its_first_rise_starts_again_and_takes_maps()
     }
 }
 
+#[cfg(feature = "sim")]
 #[test]
 fn a_disk_that_hangs_is_a_finding_and_its_node_gives_up_its_groups() {
     let faults = Faults::none().with(FaultKind::HungDisk).every(Duration::from_secs(3_600));
