@@ -152,20 +152,20 @@ const ROWS: [Row; 34] = [
     },
     Row {
         name: "instructions of a push, 256 callers",
-        known: Some(52_000.0),
+        known: Some(45_600.0),
         load: Load { call: Call::Push(100), ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a push to 100 entries",
-        known: Some(57_500.0),
+        known: Some(46_900.0),
         load: Load { call: Call::Push(100), entities: 1, ..WRITES },
         calls: 2_000,
         ..WRITE
     },
     Row {
         name: "instructions of a push to 500,000 entries",
-        known: Some(59_600.0),
+        known: Some(48_400.0),
         load: Load { call: Call::Push(500_000), entities: 1, ..WRITES },
         calls: 2_000,
         ..WRITE
@@ -186,14 +186,14 @@ const ROWS: [Row; 34] = [
     },
     Row {
         name: "instructions of a pop and a push in a new queue",
-        known: Some(81_400.0),
+        known: Some(68_500.0),
         load: Load { call: Call::Rotate(0), entities: 1, ..WRITES },
         calls: 2_000,
         ..WRITE
     },
     Row {
         name: "instructions of the same after 500,000 others",
-        known: Some(81_600.0),
+        known: Some(69_000.0),
         load: Load { call: Call::Rotate(500_000), entities: 1, ..WRITES },
         calls: 2_000,
         ..WRITE
@@ -207,7 +207,7 @@ const ROWS: [Row; 34] = [
     LOOK_UP,
     Row {
         name: "instructions of a look-up among 1,000,000",
-        known: Some(183_000.0),
+        known: Some(106_000.0),
         load: Load { call: Call::LookUp, entities: 1_000_000, nodes: 1, ..WRITES },
         calls: 2_000,
         ..WRITE
