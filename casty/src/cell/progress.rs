@@ -1,6 +1,8 @@
 //! Tracks which writes and messages of an entity are released, so that its handlers can wait for them.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
@@ -17,6 +19,7 @@ pub struct Progress {
     released: AtomicU64,
     finishing: AtomicBool,
     stopped: AtomicBool,
+    abandoned: AtomicBool,
     /// How often the entity was deleted.
     deletes: AtomicU32,
     stopping: Notify,
@@ -44,6 +47,7 @@ impl Progress {
             released: AtomicU64::new(0),
             finishing: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
+            abandoned: AtomicBool::new(false),
             deletes: AtomicU32::new(0),
             stopping: Notify::new(),
             waiting: Mutex::default(),
@@ -144,6 +148,17 @@ impl Progress {
         self.wake();
     }
 
+    /// Stops the cell without waking a task. Its own task and the futures of its actor end when they are next woken.
+    pub(crate) fn abandon(&self) {
+        self.abandoned.store(true, Ordering::Release);
+        self.stopped.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the cell was stopped with [`abandon`](Self::abandon).
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.abandoned.load(Ordering::Acquire)
+    }
+
     /// Notes that the entity was deleted, which ends its subscriptions.
     pub(super) fn delete(&self) {
         self.deletes.fetch_add(1, Ordering::AcqRel);
@@ -156,9 +171,9 @@ impl Progress {
 
     /// Waits until the cell is stopped.
     pub(super) async fn stopped(&self) {
-        if !self.stopped.load(Ordering::Acquire) {
-            self.stopping.notified().await;
-        }
+        let mut notified = pin!(self.stopping.notified());
+        poll_fn(|cx| if self.stopped.load(Ordering::Acquire) { Poll::Ready(()) } else { notified.as_mut().poll(cx) })
+            .await;
     }
 
     /// Returns whether the records up to `version` are committed, and the messages of the first `sends` sending handlers

@@ -86,6 +86,10 @@ impl Owner for CellScope {
     fn is_asked(&self) -> bool {
         self.running.lock().as_ref().is_some_and(|(_, callers)| callers.is_some())
     }
+
+    fn is_abandoned(&self) -> bool {
+        self.progress.is_abandoned()
+    }
 }
 
 impl Scope for CellScope {

@@ -218,6 +218,11 @@ impl Ledger {
         self.owner.id()
     }
 
+    /// Returns the instance that has this ledger.
+    pub(crate) fn owner(&self) -> Arc<dyn Owner> {
+        self.owner.clone()
+    }
+
     /// Returns the id of the request whose handler runs, or of the hook or timer.
     pub(crate) fn invocation_id(&self) -> InvocationId {
         match self.trigger() {

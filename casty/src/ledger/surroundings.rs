@@ -18,6 +18,11 @@ pub(crate) trait Owner: Send + Sync {
 
     /// Returns whether the handler of another entity waits for the running one.
     fn is_asked(&self) -> bool;
+
+    /// Returns whether this instance has stopped, and only waits to be dropped.
+    fn is_abandoned(&self) -> bool {
+        false
+    }
 }
 
 /// A group, as one of its entities sees it. The defaults are those of an entity outside of a cluster.

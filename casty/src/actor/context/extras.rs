@@ -1,5 +1,6 @@
 //! The parts of a context that few actors need: children, timers, watched actors, and futures.
 
+use std::future::poll_fn;
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -17,6 +18,7 @@ use crate::actor::supervision::Family;
 use crate::actor::timers::Timers;
 use crate::actor::watch::{ActorId, Interest};
 use crate::base::StableMap;
+use crate::ledger::{Ledger, Owner};
 
 /// Everything of an actor's instance except its state. It ends with the instance, and dereferences to the part that
 /// does not depend on the actor's type.
@@ -37,6 +39,8 @@ pub(super) struct Attached {
     pub(super) watched: StableMap<ActorId, Watch>,
     /// Futures whose output goes to the actor. Finished futures are removed when another one is added.
     futures: JoinSet<()>,
+    /// `None` if the actor is no entity.
+    entity: Option<Arc<dyn Owner>>,
     /// Tests that wait until the actor has nothing to do.
     #[cfg(feature = "testkit")]
     pub(super) when_idle: Vec<tokio::sync::oneshot::Sender<()>>,
@@ -103,8 +107,8 @@ pub(super) enum Watch {
 }
 
 impl<A: Actor> Extras<A> {
-    pub(super) fn new() -> Self {
-        Self { attached: Attached::new(), deferred: Mutex::default() }
+    pub(super) fn new(ledger: Option<&Ledger>) -> Self {
+        Self { attached: Attached::new(ledger), deferred: Mutex::default() }
     }
 
     /// Returns the deferred messages. Creates the collection if the actor does not have one.
@@ -140,12 +144,13 @@ impl<A: Actor> DerefMut for Extras<A> {
 }
 
 impl Attached {
-    fn new() -> Self {
+    fn new(ledger: Option<&Ledger>) -> Self {
         Self {
             instance: next_id(),
             family: None,
             watched: StableMap::default(),
             futures: JoinSet::new(),
+            entity: ledger.map(Ledger::owner),
             #[cfg(feature = "testkit")]
             when_idle: Vec::new(),
         }
@@ -157,8 +162,14 @@ impl Attached {
     }
 
     /// Runs a future that belongs to the actor.
-    pub(super) fn run(&mut self, future: BoxFuture<'static, ()>) -> AbortHandle {
+    pub(super) fn run(&mut self, mut future: BoxFuture<'static, ()>) -> AbortHandle {
         self.remove_finished();
+        if let Some(entity) = self.entity.clone() {
+            // The next instance may already run while this one waits to be dropped.
+            future = Box::pin(poll_fn(
+                move |cx| if entity.is_abandoned() { Poll::Ready(()) } else { future.as_mut().poll(cx) },
+            ));
+        }
         self.futures.spawn(future)
     }
 

@@ -272,7 +272,8 @@ impl<A: Actor> Ctx<A> {
     }
 
     fn extras(&mut self) -> &mut Extras<A> {
-        self.extras.get_or_insert_with(|| Box::new(Extras::new()))
+        let ledger = if let Home::Entity(entity) = &self.home { Some(&entity.ledger) } else { None };
+        self.extras.get_or_insert_with(|| Box::new(Extras::new(ledger)))
     }
 
     /// Takes the sender of the message out of the port. Generated code calls this before every handler.

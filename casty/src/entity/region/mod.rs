@@ -85,6 +85,7 @@ pub(crate) struct RegionParts {
 pub(crate) struct Region {
     group: GroupId,
     replies: Arc<Replies>,
+    live: Arc<LiveEntities>,
     /// The level of the cluster.
     level: Arc<AtomicU16>,
     gate: HandlerGate,
@@ -131,6 +132,8 @@ enum Signal {
     Steer(Course, oneshot::Sender<()>),
     /// A [`Drain`] ends. The next one may begin when this is dropped.
     Continue(OwnedMutexGuard<()>),
+    /// End most entities that have an `on_stop`.
+    ThinOut,
     /// A [`Pause`] begins.
     Pause(Leaving),
     Resume,
@@ -197,6 +200,7 @@ impl Region {
         let region = Arc::new(Self {
             group: parts.group.id(),
             replies: parts.replies.clone(),
+            live: parts.live.clone(),
             level: parts.entity_types.level().clone(),
             unstarted: unstarted::Unstarted::default(),
             gate: HandlerGate::default(),
@@ -254,6 +258,14 @@ impl Region {
         self.announced.lock().last().is_some_and(|leading| leading.open)
     }
 
+    /// Ends entities that have an `on_stop`, until a [pause](Self::pause) has only a few left to end. No caller waits for this, because a
+    /// request starts its entity again. Returns whether it was done in time; otherwise the entities continue to end.
+    pub(crate) async fn thin_out(&self) -> bool {
+        let Some(time) = self.live.time_to_thin_out() else { return true };
+        self.signal(Signal::ThinOut);
+        self.reaches(OpenRegion::is_thinned_out, time).await
+    }
+
     /// Begins to end the entities that have an `on_stop`. The next leader starts new instances at once, and `on_stop` must not run
     /// beside them.
     pub(crate) fn pause(self: &Arc<Self>, leaving: Leaving) -> Pause {
@@ -276,7 +288,8 @@ impl Region {
     /// Ends the work of the region in order, and waits for calls and handlers within `drain_timeout`. The work continues when the result
     /// is dropped, if the node still leads.
     pub(crate) async fn settle(self: &Arc<Self>, drain_timeout: Duration) -> (Hold, Pause, Drain) {
-        // A running handler may ask an entity that has an `on_stop`, so handlers end first.
+        self.thin_out().await;
+        // A running handler may ask an entity that has an `on_stop`, so handlers end before the pause.
         let drain = Drain::begin(vec![self.clone()], drain_timeout).await;
         let pause = self.pause(Leaving::HandOver);
         pause.ended().await;

@@ -9,13 +9,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::{JoinSet, spawn_blocking, yield_now};
 use tokio::time::{Instant, sleep};
 
 use super::expiry::Expiry;
 use super::gathering::Gathering;
 use super::host::{OnNode, Table};
-use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Save, Starting};
+use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Remains, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
@@ -46,6 +46,10 @@ const LINGER_TIME: Duration = Duration::from_millis(5);
 
 /// How many scans one turn answers itself. Further ones get tasks, so that they do not delay the writes.
 const SCANS_IN_TURN: usize = 32;
+
+/// How many entities of a closed region are dropped before other tasks run. Each wakes the task of its cell, and these fit into the queue of
+/// one worker thread.
+const DROPS_IN_TURN: usize = 64;
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -249,6 +253,9 @@ impl Task {
         self.runner = None;
         (self.search, self.numbered) = open.close(&mut self.ready);
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
+        if let Some(remains) = self.ready.remains.take() {
+            spawn_boxed(drop_little_by_little(remains));
+        }
         self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };
         tracing::debug!(%group, term = leader.term, epoch, "region closed");
         self.region.unstarted.clear();
@@ -347,6 +354,7 @@ impl Task {
             Signal::Room(peer) => {
                 self.ready.answers.entry(peer).or_default().splice(..0, self.unsent.take(peer)).for_each(drop)
             }
+            Signal::ThinOut => self.input(now, Input::ThinOut),
             Signal::Pause(leaving) => {
                 self.pauses.push(leaving);
                 self.input(now, Input::Pause(leaving));
@@ -600,6 +608,13 @@ impl Drop for Task {
     fn drop(&mut self) {
         let waiting = std::mem::replace(&mut *self.region.events.lock(), Events { closed: true, ..Events::default() });
         drop(waiting);
+    }
+}
+
+/// Drops the entities of a closed region. If all cells were woken together, the groups of this node would wait behind them for seconds.
+async fn drop_little_by_little(mut remains: Remains) {
+    while (0..DROPS_IN_TURN).all(|_| remains.drop_one()) {
+        yield_now().await;
     }
 }
 

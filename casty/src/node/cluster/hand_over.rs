@@ -100,6 +100,7 @@ impl HandOver {
     pub(crate) async fn end_entities(&self, drain: &mut Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.core.router().open_sends();
         sends.all_ended(deadline).await;
+        join_all(self.replicas.regions().all().iter().map(|region| region.thin_out())).await;
         // A closed region may open meanwhile, after a split or an election.
         let pauses: Vec<_> = self.replicas.regions().all().iter().map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.

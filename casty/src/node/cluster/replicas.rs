@@ -317,6 +317,12 @@ impl Replicas {
         Ok(group)
     }
 
+    /// Ends most entities of a group that have an `on_stop`. Returns whether that was done in time.
+    pub(crate) async fn thin_out(&self, group: GroupId) -> bool {
+        let Some(region) = self.regions.get(group) else { return true };
+        region.thin_out().await
+    }
+
     /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
     pub(crate) async fn split(&self, group: &Group, first: u8, patience: Duration) -> bool {
         let Some(region) = self.regions.get(group.id()) else { return false };
@@ -325,8 +331,10 @@ impl Replicas {
 
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
     pub(crate) fn transfer_max(&self) -> Duration {
+        let thinning = self.live.time_to_thin_out().unwrap_or_default();
+        let settling = thinning + self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX;
         // The successor may take two election timeouts to apply the log, and two more to win.
-        self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX + 4 * self.core.host().settings().election_max
+        settling + 4 * self.core.host().settings().election_max
     }
 
     /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.

@@ -3,6 +3,7 @@
 mod basics;
 mod blocking;
 mod bulk;
+mod crowds;
 mod cutoff;
 mod cycles;
 mod deadlines;

@@ -3,14 +3,15 @@
 //! Only the region passes messages to cells, so it knows which cells are idle. It asks such a cell to end. Requests for the entity then
 //! wait until the cell has ended, or has refused to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, btree_set, hash_map};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
 use super::cell::Cell;
-use super::{Accepted, CellKey, Requests};
+use super::endings::{ENDING_AT_ONCE_MAX, Endings};
+use super::{Accepted, CellKey, HeldSends, Requests};
 use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
 use crate::ledger::{Guard, PUT};
@@ -28,7 +29,7 @@ const LOOKS_MAX: usize = 10_000;
 /// of the queue may have been used since they were queued.
 const CHECKS_PER_END: usize = 8;
 
-/// How many cells are asked to end for each new one, if the node has too many.
+/// How many cells are asked to end for each new one, if the node has too many, or the region thins them out.
 const ENDS_PER_START: usize = 2;
 
 /// The shortest delay before a cell is checked again that was busy or has refused to end.
@@ -44,7 +45,7 @@ pub(super) enum Phase {
     Running,
     /// The cell was idle, and may end or stay.
     AskedToEnd,
-    /// The cell ends after the messages that it has, because the region ends.
+    /// The cell ends after the messages that it has, because the region is about to end.
     Finishing,
     /// The cell has ended. The next one has to start from its records, so it waits until they are safe.
     Settling,
@@ -58,8 +59,16 @@ pub(super) struct Cells {
     next: CellKey,
     /// The number of cells that have an `on_stop`.
     with_on_stop: usize,
+    endings: Endings,
     /// The cells that may leave memory, by the time of their next check.
     checks: BTreeSet<(Instant, CellKey)>,
+}
+
+/// The entities of a region that has closed. Their cells run nothing any more, and each leaves memory when it is dropped.
+pub(crate) struct Remains {
+    keys: hash_map::IntoIter<(u32, EntityId), CellKey>,
+    entities: hash_map::IntoIter<CellKey, Box<Entity>>,
+    checks: btree_set::IntoIter<(Instant, CellKey)>,
 }
 
 /// One entity.
@@ -67,6 +76,9 @@ pub(super) struct Entity {
     entity_type: u32,
     id: EntityId,
     phase: Phase,
+    is_singleton: bool,
+    /// Whether the cell counts among the [`Endings`] that are under way.
+    is_ending: bool,
     waiting: Vec<Accepted>,
     cell: Option<Cell>,
     /// The time of its entry in `checks`, if it has one.
@@ -84,6 +96,7 @@ impl Cells {
             entities: StableMap::default(),
             next: 0,
             with_on_stop: 0,
+            endings: Endings::default(),
             checks: BTreeSet::new(),
         }
     }
@@ -118,23 +131,27 @@ impl Cells {
     pub(super) fn add(&mut self, entity_type: u32, id: EntityId, phase: Phase) -> CellKey {
         self.next += 1;
         self.keys.insert((entity_type, id.clone()), self.next);
-        let (waiting, cell, check_at, stays_until) = Default::default();
-        self.entities.insert(self.next, Entity { entity_type, id, phase, waiting, cell, check_at, stays_until }.into());
+        let (is_singleton, is_ending, waiting, cell, check_at, stays_until) = Default::default();
+        let entity = Entity { entity_type, id, phase, is_singleton, is_ending, waiting, cell, check_at, stays_until };
+        self.entities.insert(self.next, entity.into());
         self.next
     }
 
-    /// Gives an entity its cell, and returns the requests that have waited. A cell that `stays` does not leave memory when it is idle.
-    pub(super) fn start(&mut self, key: CellKey, cell: Cell, stays: bool, now: Instant) -> Vec<Accepted> {
+    /// Gives an entity its cell, and returns the requests that have waited. A singleton does not leave memory when it is idle.
+    pub(super) fn start(&mut self, key: CellKey, cell: Cell, is_singleton: bool, now: Instant) -> Vec<Accepted> {
         // The new cell has no check yet, so that it can handle its first request before it may end.
         if self.live.is_full() {
             self.make_room(ENDS_PER_START, now);
         }
+        if cell.has_on_stop() && !is_singleton && self.endings.join(key) {
+            self.finish_next(ENDS_PER_START);
+        }
         let Some(entity) = self.entities.get_mut(&key) else { return Vec::new() };
         self.live.add();
         self.with_on_stop += usize::from(cell.has_on_stop());
-        entity.check_at = now.checked_add(cell.settings().passivate_after()).filter(|_| !stays);
+        entity.check_at = now.checked_add(cell.settings().passivate_after()).filter(|_| !is_singleton);
         self.checks.extend(entity.check_at.map(|at| (at, key)));
-        (entity.cell, entity.phase) = (Some(cell), Phase::Running);
+        (entity.cell, entity.phase, entity.is_singleton) = (Some(cell), Phase::Running, is_singleton);
         std::mem::take(&mut entity.waiting)
     }
 
@@ -152,20 +169,60 @@ impl Cells {
 
     /// Removes an entity. Returns the requests that have waited, and its cell.
     pub(super) fn remove(&mut self, key: CellKey) -> (Vec<Accepted>, Option<Cell>) {
-        let Some(Entity { entity_type, id, waiting, cell, check_at, .. }) = self.entities.remove(&key).map(|it| *it)
-        else {
-            return (Vec::new(), None);
-        };
+        let Some(entity) = self.entities.remove(&key) else { return (Vec::new(), None) };
+        let Entity { entity_type, id, is_ending, waiting, cell, check_at, .. } = *entity;
         self.keys.remove(&(entity_type, id));
         check_at.map(|at| self.checks.remove(&(at, key)));
         self.live.sub(usize::from(cell.is_some()));
         self.with_on_stop -= usize::from(cell.as_ref().is_some_and(Cell::has_on_stop));
+        if is_ending {
+            self.endings.ended();
+            self.finish_next(0);
+        }
         (waiting, cell)
     }
 
-    /// Ends the cells that have an `on_stop`, after the messages that they have.
+    /// Ends cells that have an `on_stop`, until so few are left that a pause can end them at once. Singletons stay.
+    pub(super) fn thin_out(&mut self) {
+        self.endings.thin_out(self.those_with_on_stop(|entity| !entity.is_singleton));
+        self.finish_next(0);
+    }
+
+    /// Returns whether no cell waits for its turn to end.
+    pub(super) fn is_thinned_out(&self) -> bool {
+        self.endings.is_empty()
+    }
+
+    /// Ends all cells that have an `on_stop`, after the messages that they have.
     pub(super) fn finish_those_with_on_stop(&mut self) {
-        self.entities.values_mut().for_each(|entity| entity.finish_with_on_stop());
+        self.endings.end_all(self.those_with_on_stop(|_| true));
+        self.finish_next(0);
+    }
+
+    /// Keeps the cells that have not begun to end.
+    pub(super) fn spare_the_rest(&mut self) {
+        self.endings.clear();
+    }
+
+    fn those_with_on_stop(&self, is_chosen: fn(&Entity) -> bool) -> Vec<CellKey> {
+        let chosen = self.iter().filter(|(_, entity)| entity.can_finish() && is_chosen(entity));
+        chosen.map(|(key, _)| key).take(self.with_on_stop).collect()
+    }
+
+    /// Ends the cells whose turn has come, and at least `wanted` of those that wait.
+    fn finish_next(&mut self, mut wanted: usize) {
+        while let Some(key) = self.endings.next(wanted > 0) {
+            wanted = wanted.saturating_sub(usize::from(self.finish(key)));
+        }
+    }
+
+    /// Ends a cell after the messages that it has, if it runs and has an `on_stop`. Returns whether that is so.
+    pub(super) fn finish(&mut self, key: CellKey) -> bool {
+        let Some(entity) = self.entities.get_mut(&key).filter(|entity| entity.can_finish()) else { return false };
+        entity.cell.iter().for_each(|cell| cell.handle().finish());
+        (entity.phase, entity.is_ending) = (Phase::Finishing, true);
+        self.endings.began();
+        true
     }
 
     /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.
@@ -221,18 +278,43 @@ impl Cells {
         Some(entity.phase)
     }
 
-    /// Removes all entities, and returns their cells.
-    pub(super) fn take_all(&mut self) -> Vec<Cell> {
-        (self.keys, self.checks, self.with_on_stop) = Default::default();
-        let cells: Vec<_> = self.entities.drain().filter_map(|(_, entity)| entity.cell).collect();
-        self.live.sub(cells.len());
-        cells
+    /// Stops all cells. Returns their sends that are safe, and the entities if they are too many to drop at once.
+    pub(super) fn stop_all(&mut self) -> (Vec<HeldSends>, Option<Remains>) {
+        let are_many = self.entities.len() > ENDING_AT_ONCE_MAX;
+        let (mut sends, mut stopped) = (Vec::new(), 0);
+        for entity in self.entities.values_mut() {
+            let Some(cell) = &mut entity.cell else { continue };
+            stopped += 1;
+            sends.extend(cell.take_safe_sends());
+            // A handler that runs may hold something that the next instance needs.
+            if are_many && !cell.has_deliveries() {
+                cell.handle().progress().abandon();
+            } else {
+                entity.cell = None;
+            }
+        }
+        self.live.sub(stopped);
+        let remains = Remains {
+            keys: std::mem::take(&mut self.keys).into_iter(),
+            entities: std::mem::take(&mut self.entities).into_iter(),
+            checks: std::mem::take(&mut self.checks).into_iter(),
+        };
+        (sends, are_many.then_some(remains))
     }
 }
 
 impl Drop for Cells {
     fn drop(&mut self) {
-        self.take_all();
+        self.stop_all();
+    }
+}
+
+impl Remains {
+    /// Drops one entity. Returns `false` if none is left.
+    pub(crate) fn drop_one(&mut self) -> bool {
+        self.keys.next();
+        self.checks.next();
+        self.entities.next().is_some()
     }
 }
 
@@ -273,13 +355,9 @@ impl Entity {
         }
     }
 
-    /// Ends the cell after the messages that it has, if it has an `on_stop`.
-    pub(super) fn finish_with_on_stop(&mut self) {
-        let runs = matches!(self.phase, Phase::Running | Phase::AskedToEnd);
-        if let Some(cell) = self.cell.as_ref().filter(|cell| runs && cell.has_on_stop()) {
-            cell.handle().finish();
-            self.phase = Phase::Finishing;
-        }
+    /// Returns whether the cell runs, and has an `on_stop`.
+    fn can_finish(&self) -> bool {
+        matches!(self.phase, Phase::Running | Phase::AskedToEnd) && self.cell.as_ref().is_some_and(Cell::has_on_stop)
     }
 
     /// Records that a loaded entity starts on the next leader. Returns the requests that have waited.

@@ -9,6 +9,7 @@ mod cell;
 mod cells;
 #[cfg(any(test, feature = "sim-core"))]
 mod check;
+mod endings;
 mod external;
 mod in_use;
 mod intake;
@@ -29,7 +30,9 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
+pub(super) use self::cells::Remains;
 use self::cells::{Cells, Entity, Phase};
+pub(super) use self::endings::ENDING_AT_ONCE_MAX;
 use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
@@ -97,6 +100,11 @@ impl OpenRegion {
     /// Returns when [`Input::Passivate`] may next find an idle entity.
     pub(super) fn next_idle_check(&self) -> Option<Instant> {
         self.cells.next_check()
+    }
+
+    /// Returns whether [`Input::ThinOut`] has no more entities to end.
+    pub(super) fn is_thinned_out(&self) -> bool {
+        self.cells.is_thinned_out()
     }
 
     /// Returns whether the entities with an `on_stop` have ended after a pause.
@@ -172,6 +180,9 @@ impl OpenRegion {
             Input::Expire(origin) => self.sessions.expire(origin),
             Input::Hold(true) => _ = self.held.get_or_insert_default(),
             Input::Hold(false) => self.held.take().into_iter().flatten().for_each(|it| self.handle(now, it, ready)),
+            // A pause already ends all of them.
+            Input::ThinOut if self.starts.leaving.is_some() => {}
+            Input::ThinOut => self.cells.thin_out(),
             Input::Pause(leaving) => self.pause(leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
@@ -225,8 +236,9 @@ impl OpenRegion {
 
     /// Stops all cells, and releases the sends that are safe. Returns the search and the count of numbers for the next epoch.
     pub(super) fn close(mut self, ready: &mut Ready) -> (LeaderSearch, u64) {
-        let sends = self.cells.take_all().into_iter().flat_map(|mut cell| cell.take_safe_sends());
-        ready.sends.extend(sends.map(|sends| (sends, None)));
+        let (sends, remains) = self.cells.stop_all();
+        ready.sends.extend(sends.into_iter().map(|sends| (sends, None)));
+        ready.remains = remains;
         (self.starts.search, self.log.numbered())
     }
 
@@ -426,7 +438,9 @@ impl OpenRegion {
                     .for_each(|(at, row)| self.external.insert(key, at, row));
                 let waiting = self.cells.start(key, cell, starting.is_singleton, now);
                 self.run_all(now, waiting, ready);
-                self.starts.leaving.and_then(|_| self.cells.get(key)).into_iter().for_each(Entity::finish_with_on_stop);
+                if self.starts.leaving.is_some() {
+                    self.cells.finish(key);
+                }
             }
             Ok(None) => {
                 // Some of the requests may not wait for the next leader.
@@ -586,9 +600,9 @@ impl OpenRegion {
     }
 
     fn pause(&mut self, leaving: Leaving, ready: &mut Ready) {
-        let blocking =
-            self.cells.iter().filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
-        for (entity, request) in blocking.filter(|_| self.starts.node.is_blocked()) {
+        let suspects = self.starts.node.is_blocked().then(|| self.cells.iter()).into_iter().flatten();
+        let blocking = suspects.filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
+        for (entity, request) in blocking {
             reasons::log_held_thread(self.starts.opening.group, entity);
             self.sessions.report_held_thread(request, &mut ready.answers);
         }
@@ -601,6 +615,7 @@ impl OpenRegion {
     fn resume(&mut self, now: Instant, ready: &mut Ready) {
         self.starts.leaving = None;
         self.starts.is_passing_on = false;
+        self.cells.spare_the_rest();
         let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
         held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));
         self.start_singletons(now, ready);

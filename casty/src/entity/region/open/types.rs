@@ -128,6 +128,8 @@ pub(crate) enum Input {
     Dropped(Vec<RouterMessage>),
     /// The group drops the sessions of this origin.
     Expire(NodeKey),
+    /// End most entities that have an `on_stop`, and start them again for their next requests.
+    ThinOut,
     /// End the entities that have an `on_stop`.
     Pause(Leaving),
     Resume,
@@ -169,6 +171,8 @@ pub(crate) struct Ready {
     pub(crate) confirm: Option<LeaderId>,
     /// Hand the group to this node, which may be able to run an entity that this node cannot run.
     pub(crate) hand_over: Option<NodeKey>,
+    /// Drop these little by little. Only a region that closes sets it.
+    pub(crate) remains: Option<super::Remains>,
     /// An entity is ahead of what can be committed, so the region has to close and reopen.
     pub(crate) must_close: bool,
 }

@@ -331,6 +331,8 @@ impl Reconciler {
                 Ok(())
             }
             Step::HandOver(to) => self.replicas.transfer(group, to).await,
+            // A split can wait for the next attempt, so it cuts no `on_stop` off.
+            Step::Split(_) if !self.replicas.thin_out(id).await => Ok(()),
             Step::Split(first) => {
                 let patience = self.under_way.lock().splits.patience(id);
                 if self.replicas.split(group, first, patience).await {
