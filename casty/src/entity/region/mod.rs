@@ -258,8 +258,8 @@ impl Region {
         self.announced.lock().last().is_some_and(|leading| leading.open)
     }
 
-    /// Ends entities that have an `on_stop`, until a [pause](Self::pause) has only a few left to end. No caller waits for this, because a
-    /// request starts its entity again. Returns whether it was done in time; otherwise the entities continue to end.
+    /// Ends entities that have an `on_stop`, until a [pause](Self::pause) has only a few left to end. Meanwhile, a request waits only for
+    /// the `on_stop` of its own entity, and starts it again. Returns whether it was done in time; otherwise the entities continue to end.
     pub(crate) async fn thin_out(&self) -> bool {
         let Some(time) = self.live.time_to_thin_out() else { return true };
         self.signal(Signal::ThinOut);

@@ -73,7 +73,8 @@ impl Sleeper {
     fn sleep(&mut self, until_a_drop: bool, ctx: &mut Ctx<Self>) {
         let outside = self.outside.insert(Arc::unwrap_or_clone(ctx.provided::<Arc<Outside>>().unwrap()));
         if until_a_drop {
-            let (mut dropped, outside) = (outside.dropped.subscribe(), outside.clone());
+            let mut dropped = outside.dropped.subscribe();
+            let outside = outside.clone();
             let wakes = async move {
                 dropped.changed().await.unwrap();
                 outside.woken.fetch_add(1, SeqCst);
@@ -97,8 +98,12 @@ impl Drop for Sleeper {
 }
 
 async fn start(size: usize) -> (Cluster, Arc<Outside>) {
-    let (saved, dropped, woken) = Default::default();
-    let outside = Arc::new(Outside { connections: Semaphore::new(CONNECTIONS), saved, dropped, woken });
+    let outside = Arc::new(Outside {
+        connections: Semaphore::new(CONNECTIONS),
+        saved: watch::Sender::new(0),
+        dropped: watch::Sender::new(0),
+        woken: AtomicUsize::new(0),
+    });
     (Cluster::start_paused(size, |config| config.groups(1).provide(outside.clone())).await, outside)
 }
 

@@ -131,8 +131,17 @@ impl Cells {
     pub(super) fn add(&mut self, entity_type: u32, id: EntityId, phase: Phase) -> CellKey {
         self.next += 1;
         self.keys.insert((entity_type, id.clone()), self.next);
-        let (is_singleton, is_ending, waiting, cell, check_at, stays_until) = Default::default();
-        let entity = Entity { entity_type, id, phase, is_singleton, is_ending, waiting, cell, check_at, stays_until };
+        let entity = Entity {
+            entity_type,
+            id,
+            phase,
+            is_singleton: false,
+            is_ending: false,
+            waiting: Vec::new(),
+            cell: None,
+            check_at: None,
+            stays_until: None,
+        };
         self.entities.insert(self.next, entity.into());
         self.next
     }
@@ -149,9 +158,11 @@ impl Cells {
         let Some(entity) = self.entities.get_mut(&key) else { return Vec::new() };
         self.live.add();
         self.with_on_stop += usize::from(cell.has_on_stop());
-        entity.check_at = now.checked_add(cell.settings().passivate_after()).filter(|_| !is_singleton);
+        entity.check_at = if is_singleton { None } else { now.checked_add(cell.settings().passivate_after()) };
         self.checks.extend(entity.check_at.map(|at| (at, key)));
-        (entity.cell, entity.phase, entity.is_singleton) = (Some(cell), Phase::Running, is_singleton);
+        entity.cell = Some(cell);
+        entity.phase = Phase::Running;
+        entity.is_singleton = is_singleton;
         std::mem::take(&mut entity.waiting)
     }
 
@@ -219,8 +230,11 @@ impl Cells {
     /// Ends a cell after the messages that it has, if it runs and has an `on_stop`. Returns whether that is so.
     pub(super) fn finish(&mut self, key: CellKey) -> bool {
         let Some(entity) = self.entities.get_mut(&key).filter(|entity| entity.can_finish()) else { return false };
-        entity.cell.iter().for_each(|cell| cell.handle().finish());
-        (entity.phase, entity.is_ending) = (Phase::Finishing, true);
+        if let Some(cell) = &entity.cell {
+            cell.handle().finish();
+        }
+        entity.phase = Phase::Finishing;
+        entity.is_ending = true;
         self.endings.began();
         true
     }
@@ -281,7 +295,8 @@ impl Cells {
     /// Stops all cells. Returns their sends that are safe, and the entities if they are too many to drop at once.
     pub(super) fn stop_all(&mut self) -> (Vec<HeldSends>, Option<Remains>) {
         let are_many = self.entities.len() > ENDING_AT_ONCE_MAX;
-        let (mut sends, mut stopped) = (Vec::new(), 0);
+        let mut sends = Vec::new();
+        let mut stopped = 0;
         for entity in self.entities.values_mut() {
             let Some(cell) = &mut entity.cell else { continue };
             stopped += 1;

@@ -28,18 +28,22 @@ impl Endings {
 
     /// Lets these cells wait, of which the last ones will stay.
     pub(super) fn thin_out(&mut self, cells: Vec<CellKey>) {
-        (self.waiting, self.spared) = (cells.into(), ENDING_AT_ONCE_MAX);
+        self.waiting = cells.into();
+        self.spared = ENDING_AT_ONCE_MAX;
     }
 
     /// Lets these cells wait, of which none will stay.
     pub(super) fn end_all(&mut self, cells: Vec<CellKey>) {
-        (self.waiting, self.spared) = (cells.into(), 0);
+        self.waiting = cells.into();
+        self.spared = 0;
     }
 
     /// Adds a new cell while the region thins its cells out. Returns whether it does.
     pub(super) fn join(&mut self, key: CellKey) -> bool {
         let thins_out = self.spared > 0 && !self.is_empty();
-        self.waiting.extend(thins_out.then_some(key));
+        if thins_out {
+            self.waiting.push_back(key);
+        }
         thins_out
     }
 
