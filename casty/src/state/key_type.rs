@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn the_keys_of_other_crates_are_passed() {
-        let fixture = include_str!("../../../tests/fixtures/level-3/keys.txt");
+        let fixture = include_str!("../../../tests/fixtures/8e07ee94/keys.txt");
         let (text, list) = fixture.trim_end().split_once('\n').unwrap();
         let bytes: Vec<u8> = list.trim_matches(['[', ']']).split(", ").map(|byte| byte.parse().unwrap()).collect();
         assert!(KeyType::parse(&format!("{SORTED}{text}")).unwrap().has(&bytes));

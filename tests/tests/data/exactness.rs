@@ -1,6 +1,6 @@
 //! Maps and indexes have exactly what was committed, also if release 0.1.2 has left them wrong.
 
-#[path = "../../fixtures/level-3/data.rs"]
+#[path = "../../fixtures/8e07ee94/data.rs"]
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod level_3;
 #[path = "../../fixtures/3e5f8880/wrong.rs"]
@@ -132,7 +132,7 @@ async fn a_cluster_that_release_0_1_2_has_stopped_before_its_first_rise_takes_ma
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_formats_of_level_3_are_read_from_the_log_and_the_snapshot_of_the_fixture() {
-    let (_folders, cluster) = open("level-3/data.redb", |config| config.program(Program::default())).await;
+    let (_folders, cluster) = open("8e07ee94/data.redb", |config| config.program(Program::default())).await;
     let parties = cluster.entities::<Party>("party").await.remove(0);
     assert_eq!(parties.index(Party::BY_SIZE).at(2).count().await, Ok(2));
     for id in ["old", "new"] {

@@ -102,7 +102,7 @@ async fn push_repeats_no_key_after_the_import_of_an_earlier_export() {
 async fn the_lines_of_each_level_are_read_and_written_as_in_their_fixture() {
     let fixtures = [
         (2, include_str!("../../fixtures/3e5f8880/export.jsonl")),
-        (3, include_str!("../../fixtures/level-3/export.jsonl")),
+        (3, include_str!("../../fixtures/8e07ee94/export.jsonl")),
     ];
     for (level, fixture) in fixtures {
         let kind = JsonLines::of::<Gauge>("gauge");

@@ -165,7 +165,7 @@ fn all() -> All {
 #[test]
 fn the_bytes_and_the_descriptions_are_those_of_the_fixture() {
     let written = format!("{}\n{:?}\n", All::__describe(), bytes(&all()));
-    assert_eq!(written, casty_tests::fixtures::text("level-3/keys.txt"));
+    assert_eq!(written, casty_tests::fixtures::text("8e07ee94/keys.txt"));
 }
 
 #[persistent(maps(entries, prices), index(first: All = Self::first))]

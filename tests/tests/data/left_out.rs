@@ -1,6 +1,6 @@
 //! Stored entities exceed the limits of a new index.
 
-#[path = "../../fixtures/level-3/left_out.rs"]
+#[path = "../../fixtures/8e07ee94/left_out.rs"]
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod fixture;
 
@@ -150,7 +150,7 @@ async fn below_level_3_the_entity_holds_up_the_index_and_is_named() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_and_the_status_follow_the_entity_of_the_fixture_through_splits_and_its_delete() {
     let folders = Folders::new(1);
-    unpack("level-3/left_out.redb", &folders.path(0).join("casty.redb"));
+    unpack("8e07ee94/left_out.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in_with(&folders, |config| config.program(second::program())).await;
     cluster.entities::<Page>("page").await;
     let config = ClientConfig::new([cluster.node(0).address()]).tls(Tls::insecure()).ask_timeout(DEADLINE);

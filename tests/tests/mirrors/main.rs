@@ -5,7 +5,7 @@
 mod clusters;
 mod deploys;
 mod faults;
-#[path = "../../fixtures/level-3/mirror.rs"]
+#[path = "../../fixtures/8e07ee94/mirror.rs"]
 mod program;
 mod progress;
 mod restores;

@@ -38,7 +38,7 @@ async fn waiting_and_refused_rows_outlast_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_marks_of_level_3_are_read_from_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-3/mirror.redb", &folders.path(0).join("casty.redb"));
+    unpack("8e07ee94/mirror.redb", &folders.path(0).join("casty.redb"));
     assert_sends_the_rest(&folders).await;
 }
 

@@ -1,7 +1,7 @@
 //! Tests of the archive.
 
 mod faults;
-#[path = "../../../fixtures/level-3/archive.rs"]
+#[path = "../../../fixtures/8e07ee94/archive.rs"]
 mod program;
 mod restoring;
 mod undo;

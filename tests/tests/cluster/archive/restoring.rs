@@ -79,7 +79,7 @@ async fn a_point_has_maps_runs_deletes_splits_and_state_machines() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_archive_of_level_3_restores() {
-    check_whole(&encrypted(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/level-3/archive"))).await;
+    check_whole(&encrypted(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/8e07ee94/archive"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

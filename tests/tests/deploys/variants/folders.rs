@@ -1,6 +1,6 @@
 //! New variants in the folders of nodes: in the fixture, in a backup, and in a cluster that still has a node of an earlier release.
 
-#[path = "../../../fixtures/level-3/variants.rs"]
+#[path = "../../../fixtures/8e07ee94/variants.rs"]
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod fixture;
 
@@ -54,7 +54,7 @@ async fn check_both_programs(folders: &Folders) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_programs_open_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-3/variants.redb", &folders.path(0).join("casty.redb"));
+    unpack("8e07ee94/variants.redb", &folders.path(0).join("casty.redb"));
     check_both_programs(&folders).await;
 }
 

@@ -1,7 +1,7 @@
 //! Runs through splits, a failover, a rush and a backup, from a client, and below their level.
 
 #[expect(dead_code, reason = "its `main` has written the fixture")]
-#[path = "../../../fixtures/level-3/runs.rs"]
+#[path = "../../../fixtures/8e07ee94/runs.rs"]
 mod fixture;
 
 use casty::admin::recover;
@@ -124,7 +124,7 @@ async fn no_run_begins_while_older_nodes_may_return() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runs_go_on_from_the_log_and_the_snapshot_of_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-3/runs.redb", &folders.path(0).join("casty.redb"));
+    unpack("8e07ee94/runs.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in(&folders).await;
     let trips = cluster.entities::<fixture::Trip>("trip").await.remove(0);
     for id in ["old", "new"] {

@@ -169,7 +169,7 @@ async fn a_pause_outlasts_a_restart_and_is_in_a_backup() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pauses_of_level_3_are_read_from_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-3/pause.redb", &folders.path(0).join("casty.redb"));
+    unpack("8e07ee94/pause.redb", &folders.path(0).join("casty.redb"));
     assert_paused(Cluster::start_in_with(&folders, repaired).await.node(0)).await;
 }
 

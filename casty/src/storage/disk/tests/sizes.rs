@@ -129,7 +129,7 @@ fn stored_sizes_keep_their_format_and_hold_only_for_their_snapshot() {
     for number in 0..ROWS {
         sizes.count(&key(number), None, Some(VALUE.len()));
     }
-    let fixture = include_bytes!("../../../../../tests/fixtures/level-3/sizes.bin");
+    let fixture = include_bytes!("../../../../../tests/fixtures/8e07ee94/sizes.bin");
     assert_eq!(sizes.encode(GROUP, place(2)), fixture);
     assert_eq!(Sizes::decode(fixture, GROUP, place(2)), Some(sizes));
     assert_eq!(Sizes::decode(fixture, GROUP, place(3)), None);
