@@ -126,6 +126,9 @@ impl Level {
     /// Release 0.1.2 would not look for these variants.
     pub(crate) const VARIANTS: u16 = 3;
 
+    /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
+    pub(crate) const SEEDS: u16 = 4;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -271,7 +271,7 @@ impl Ledger {
     pub(crate) fn act(&mut self, Act { closing, effect }: Act, now: SystemTime) -> Fate {
         self.draft().closing = closing;
         let acted = match effect {
-            Effect::Post(post) => self.post(post.address(), post.message, now),
+            Effect::Post(post) => self.post_seeded(post.address(), post.message, now),
             Effect::TakeAnswer(answer) => self.take_answer(&answer, now),
             Effect::Withdraw(consumed, called, cause) => self.answer_withdrawal(consumed, called, &cause, now),
             Effect::Advance(run) => self.advance_alone(*run, now),

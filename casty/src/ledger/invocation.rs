@@ -24,6 +24,11 @@ impl InvocationId {
         (u128::from(self.0) << 64 | u128::from(self.1)).to_le_bytes()
     }
 
+    pub(super) fn from_bytes(bytes: [u8; 16]) -> Self {
+        let bits = u128::from_le_bytes(bytes);
+        Self((bits >> 64) as u64, bits as u64)
+    }
+
     /// Returns the id of the step at this place, in the run of a flow that has this id.
     pub(crate) fn of_step(self, place: u16) -> Self {
         Self::of(&[b"step", &self.0.to_le_bytes(), &self.1.to_le_bytes(), &place.to_le_bytes()])

@@ -1,20 +1,76 @@
 //! Messages in tables. They outlive the program that has written them, so each has the schema that it was written with.
 
+use std::fmt;
+
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::de::{Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::refusal::ChangedMessage;
-use super::{MessageOf, Payload, Refusal};
+use super::{MessageOf, Payload, Refusal, Seed};
 use crate::base::{label, line, stable_hash_parts};
 use crate::codec::{EncodeError, Fit, Format, Shape, tag_of_version};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Stands in the place of the name if a seed precedes the message. No wire name has a space.
+const SEEDED: &str = " ";
+
+#[derive(Clone, Debug, Eq)]
 pub(crate) struct StoredMessage {
     /// The wire name.
     pub(crate) name: String,
     pub(crate) version: u32,
     pub(crate) schema: String,
     pub(crate) body: Bytes,
+    /// The seed of its handler, from [level 4](crate::base::Level::SEEDS) on.
+    pub(crate) seed: Option<Seed>,
+}
+
+/// The seed does not count, so that setting a reminder again with an equal message changes nothing.
+impl PartialEq for StoredMessage {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { name, version, schema, body, seed: _ } = self;
+        *name == other.name && *version == other.version && *schema == other.schema && *body == other.body
+    }
+}
+
+impl Serialize for StoredMessage {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let rest = (self.version, &self.schema, &self.body);
+        match self.seed {
+            Some(seed) => (SEEDED, seed, &self.name, rest).serialize(serializer),
+            None => (&self.name, rest).serialize(serializer),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for StoredMessage {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        // The encoding of a tuple has no length, so the visitor may read fewer parts.
+        deserializer.deserialize_tuple(4, MessageVisitor)
+    }
+}
+
+struct MessageVisitor;
+
+impl<'de> Visitor<'de> for MessageVisitor {
+    type Value = StoredMessage;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a stored message")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut parts: A) -> Result<StoredMessage, A::Error> {
+        let missing = || A::Error::custom("a stored message ends early");
+        let mut name: String = parts.next_element()?.ok_or_else(missing)?;
+        let mut seed = None;
+        if name == SEEDED {
+            seed = parts.next_element()?;
+            name = parts.next_element()?.ok_or_else(missing)?;
+        }
+
+        let (version, schema, body) = parts.next_element()?.ok_or_else(missing)?;
+        Ok(StoredMessage { name, version, schema, body, seed })
+    }
 }
 
 impl StoredMessage {
@@ -28,7 +84,7 @@ impl StoredMessage {
         let format = Format::of(shape);
         let body = body.and_then(|body| format.verify_stored(name, &body).map(|()| body.into()));
         let body = body.map_err(|error| Refusal::to_encode(Payload::StoredMessage, &error))?;
-        Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body })
+        Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body, seed: None })
     }
 
     /// Returns the wire tag of the message in its version.
@@ -36,7 +92,7 @@ impl StoredMessage {
         tag_of_version(self.wire_name(), self.version)
     }
 
-    /// Returns a hash of all its parts.
+    /// Returns a hash of all its parts but the seed.
     pub(crate) fn fingerprint(&self) -> u64 {
         stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
     }

@@ -29,6 +29,7 @@ mod program;
 mod refusal;
 mod reminders;
 mod rows;
+mod seeds;
 mod surroundings;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -75,6 +76,7 @@ use self::reminders::Firing;
 pub use self::reminders::When;
 pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, StoredReminder};
 pub(crate) use self::rows::{Number, Operation, Space, pack, pack_with, unpack, unpack_with};
+use self::seeds::{Route, Seed, Twins};
 pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
 pub(crate) use self::time::CLOCK_TOLERANCE;
 pub(crate) use crate::base::{millis, time_of};
@@ -139,6 +141,7 @@ struct Own {
     /// They become operations and claims when the handler has ended.
     posts: Vec<StoredPost>,
     claims: Vec<Claim>,
+    twins: Twins,
     /// The mutex is never locked. It only makes the context `Sync`.
     completing: Mutex<Option<Completing>>,
     /// Whether the runner has that future, so that the record leaves the guard of the firing open.
@@ -232,11 +235,14 @@ impl Ledger {
             Some(Trigger::Key(guard)) => self.id_of(&[b"key", guard.key.as_bytes(), &guard.fingerprint.to_le_bytes()]),
             Some(Trigger::Firing(firing)) => firing.id,
             Some(Trigger::Flow(firing)) => firing.step_id,
-            Some(Trigger::Post(..) | Trigger::Answer(_)) | None => {
-                let RequestId { session, sequence } = self.owner.request();
-                self.id_of(&[b"call", &session.origin.0.to_le_bytes(), &sequence.to_le_bytes()])
-            }
+            Some(Trigger::Post(..) | Trigger::Answer(_)) | None => self.request_id(),
         }
+    }
+
+    /// Returns an id that no other request, hook or timer has, also after a restore.
+    fn request_id(&self) -> InvocationId {
+        let RequestId { session, sequence } = self.owner.request();
+        self.id_of(&[b"call", &session.origin.0.to_le_bytes(), &sequence.to_le_bytes()])
     }
 
     /// Notes that `on_start` begins. The reminders that an earlier instance has deferred are dropped.

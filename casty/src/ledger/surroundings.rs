@@ -37,6 +37,11 @@ pub(crate) trait GroupView: Send + Sync {
         0
     }
 
+    /// Returns a number that differs between clusters, and that a restore keeps.
+    fn founding_id(&self) -> u64 {
+        0
+    }
+
     /// Returns the committed rows, or why the entity cannot have any.
     fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
         Err(NoTable::NoNode)

@@ -66,7 +66,13 @@ pub(super) fn format() -> &'static Format {
 }
 
 pub(crate) fn message(name: &str, value: u8) -> StoredMessage {
-    StoredMessage { name: name.to_owned(), version: 1, schema: format().schema().to_owned(), body: vec![value].into() }
+    StoredMessage {
+        name: name.to_owned(),
+        version: 1,
+        schema: format().schema().to_owned(),
+        body: vec![value].into(),
+        seed: None,
+    }
 }
 
 pub(super) fn address(entity: &str) -> Address {

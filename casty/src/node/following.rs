@@ -17,6 +17,7 @@ impl Inner {
     /// groups.
     pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
         self.core.links().set_cluster_id(membership.charter.cluster_id());
+        self.entity_types.set_founding_id(membership.charter.founding_id());
         // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.
         if self.has_stored_a_leader() {
             self.core.links().close_to_other_clusters();

@@ -183,6 +183,11 @@ impl GroupView for CellHost {
         self.region.level.load(Ordering::Relaxed)
     }
 
+    fn founding_id(&self) -> u64 {
+        // Without a table, no record is committed.
+        self.table.as_ref().and_then(Weak::upgrade).map_or(0, |table| table.types.founding_id())
+    }
+
     fn count_run(&self, flow: &'static str, event: RunEvent) {
         self.meters.count_run(flow, event);
     }

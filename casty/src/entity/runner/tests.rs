@@ -59,7 +59,7 @@ struct Test {
 }
 
 fn message() -> StoredMessage {
-    StoredMessage { name: "m".to_owned(), version: 1, schema: String::new(), body: Bytes::new() }
+    StoredMessage { name: "m".to_owned(), version: 1, schema: String::new(), body: Bytes::new(), seed: None }
 }
 
 fn reminder(planned: u64) -> StoredReminder {

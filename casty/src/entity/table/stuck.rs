@@ -165,6 +165,8 @@ impl SharedState {
                 Action::Delete => return Ok(None),
             }
         };
+        // A client of an earlier release could not decode a seed.
+        let message = StoredMessage { seed: None, ..message };
         Ok((message.body.len() <= SHOWN_MESSAGE_BYTES_MAX).then_some(message))
     }
 

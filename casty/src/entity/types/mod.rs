@@ -5,7 +5,7 @@ mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
@@ -137,6 +137,7 @@ pub(crate) struct EntityTypes {
     choices: Arc<RwLock<Choices>>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
     level: Arc<AtomicU16>,
+    founding_id: Arc<AtomicU64>,
 }
 
 /// Whether a region can run an entity type.
@@ -183,6 +184,7 @@ impl EntityTypes {
             choices: Arc::default(),
             meters: Arc::default(),
             level: Arc::default(),
+            founding_id: Arc::default(),
         }
     }
 
@@ -196,6 +198,15 @@ impl EntityTypes {
         if self.level.swap(level, Ordering::Relaxed) != level {
             self.learned.send_replace(());
         }
+    }
+
+    /// Returns a number that differs between clusters, and that a restore keeps. It is set before any group opens.
+    pub(crate) fn founding_id(&self) -> u64 {
+        self.founding_id.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_founding_id(&self, id: u64) {
+        self.founding_id.store(id, Ordering::Relaxed);
     }
 
     /// Adds the external stores of this node.

@@ -118,7 +118,7 @@ impl StoredMessage {
 
     /// Returns the message that cancels the child for which this step waits.
     pub(crate) fn cancelling(step: &StepAddress) -> Self {
-        Self { name: CANCEL_CHILD.to_owned(), version: 1, schema: String::new(), body: joined(step, &[]) }
+        Self { name: CANCEL_CHILD.to_owned(), version: 1, schema: String::new(), body: joined(step, &[]), seed: None }
     }
 
     /// Returns the step whose child this message [cancels](Self::cancelling).
@@ -136,7 +136,7 @@ impl StoredMessage {
     /// Returns the answer to a step that has not succeeded. A call that its handler has refused has a value.
     pub(crate) fn failing(step: StepAddress, failure: &Failure, schema: &str, value: &[u8]) -> Self {
         let body = joined(&(Answer { step, is_err: true }, failure), value);
-        Self { name: FAILED.to_owned(), version: 1, schema: schema.to_owned(), body }
+        Self { name: FAILED.to_owned(), version: 1, schema: schema.to_owned(), body, seed: None }
     }
 
     /// Turns the message into a call, whose reply is posted back.
@@ -146,13 +146,13 @@ impl StoredMessage {
 
     /// Returns the answer to a step, with a value of this schema.
     pub(crate) fn answering(answer: &Answer, schema: &str, value: &[u8]) -> Self {
-        Self { name: ANSWER.to_owned(), version: 1, schema: schema.to_owned(), body: joined(answer, value) }
+        Self { name: ANSWER.to_owned(), version: 1, schema: schema.to_owned(), body: joined(answer, value), seed: None }
     }
 
     /// Returns the message that takes the place of this caller's call.
     pub(crate) fn withdrawing(caller: &Caller, refusal: &str) -> Self {
         let body = joined(caller, shortened(refusal).as_bytes());
-        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body }
+        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body, seed: None }
     }
 
     /// Returns the answer to a withdrawal.

@@ -39,7 +39,7 @@ pub(crate) struct RunRow {
     pub(crate) fingerprint: u64,
     /// The number of steps that have ended.
     pub(crate) steps: u16,
-    /// The size of the transcript.
+    /// The size of the transcript, without the seeds of items.
     pub(crate) bytes: u64,
     pub(crate) pages: u16,
     pub(crate) tail: Bytes,
@@ -287,7 +287,7 @@ impl RunRow {
         next: Option<StoredReminder>,
         level: u16,
     ) -> Self {
-        let header = StoredMessage { schema: String::new(), body: Bytes::new(), ..message.clone() };
+        let header = StoredMessage { schema: String::new(), body: Bytes::new(), seed: None, ..message.clone() };
         let mut row = Self {
             reminder: StoredReminder {
                 planned: reminder.planned,
@@ -359,7 +359,7 @@ impl RunRow {
         let Entry { schema, value, .. } = Entry::all(transcript).next()?;
         let (name, version) = self.flow();
         let schema = str::from_utf8(schema).ok()?.to_owned();
-        Some(StoredMessage { name: name.to_owned(), version, schema, body: transcript.slice_ref(value) })
+        Some(StoredMessage { name: name.to_owned(), version, schema, body: transcript.slice_ref(value), seed: None })
     }
 
     /// Adds the undo of the call that is open.
@@ -478,7 +478,13 @@ mod tests {
     use crate::ledger::{OpenFiring, When, unpack_with};
 
     fn begin() -> (RunRow, StoredMessage) {
-        let message = StoredMessage { name: "m".to_owned(), version: 2, schema: "u8".to_owned(), body: vec![7].into() };
+        let message = StoredMessage {
+            name: "m".to_owned(),
+            version: 2,
+            schema: "u8".to_owned(),
+            body: vec![7].into(),
+            seed: None,
+        };
         let reminder = StoredReminder { planned: 5, when: When::now(), action: Action::Handle(message.clone()) };
         let next = StoredReminder { planned: 9, when: When::now(), action: Action::Delete };
         (RunRow::begin(InvocationId::of(&[]), &reminder, &message, Some(next), Level::NEWEST), message)

@@ -11,7 +11,7 @@ use super::guard::Effect;
 use super::{
     Caller, Closed, History, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload,
 };
-use super::{Refusal, Rule, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
+use super::{Refusal, Route, Rule, Seed, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
 use crate::base::Level;
 
 /// The most posts of one handler.
@@ -42,6 +42,8 @@ pub(crate) enum Maker {
 #[derive(Clone, Copy)]
 pub(super) struct Consumed {
     pub(super) id: InvocationId,
+    /// A post from before level 4 has none.
+    pub(super) seed: Option<Seed>,
     chain: Chain,
     /// Whether an operator lets the handler exceed the limit on fan-outs.
     is_forced: bool,
@@ -61,6 +63,12 @@ pub(super) struct Called {
 impl Ledger {
     /// Adds a post to the next record.
     pub(crate) fn post(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
+        let seed = self.next_seed(Route::Post(&to), &message, now);
+        self.post_seeded(to, StoredMessage { seed, ..message }, now)
+    }
+
+    /// Works like [`post`](Self::post), for a message that has its seed already or needs none.
+    pub(super) fn post_seeded(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
         let post = self.checked_post(to, message, millis(now))?;
         if !self.may_post() {
             return Err(Rule::Posts { max: POSTS_MAX as u64 }.into());
@@ -107,10 +115,14 @@ impl Ledger {
     }
 
     /// Returns the row of a post, if its target can get posts.
-    pub(super) fn addressed(&self, to: Address, message: StoredMessage, since: u64) -> Result<StoredPost, Refusal> {
+    pub(super) fn addressed(&self, to: Address, mut message: StoredMessage, since: u64) -> Result<StoredPost, Refusal> {
         let Address { entity_type, entity } = to;
         Refusal::check_size(Payload::EntityId, entity.as_str().len(), OWNER_ID_BYTES_MAX)?;
         let shard = self.rows()?.shard_of(&entity_type, &entity)?;
+        if !self.has_seeds() {
+            // An earlier release could not read the row.
+            message.seed = None;
+        }
         Ok(StoredPost { entity_type, shard, entity, since, message })
     }
 
@@ -142,7 +154,8 @@ impl Ledger {
             [b"post", &source.family.to_le_bytes(), &[source.bucket], &range.number.to_bytes(), &message.body];
         let first = || FollowUp { chain: Chain::begun_by(self.group.entity_type(), message), is_forced: false };
         let FollowUp { chain, is_forced } = follow_up.unwrap_or_else(first);
-        let consumed = Consumed { id: self.id_of(&parts), chain, is_forced, bytes: message.body.len() };
+        let consumed =
+            Consumed { id: self.id_of(&parts), seed: message.seed, chain, is_forced, bytes: message.body.len() };
         let (caller, body) = message.caller().map_err(Refusal::other)?;
         if message.is_withdrawal()
             && let Some(caller) = caller

@@ -17,7 +17,7 @@ pub use self::when::When;
 use super::guard::Effect;
 use super::refusal::FlowFault;
 use super::{Address, CLOCK_TOLERANCE, Closed, Completing, FlowOf, InvocationId, Ledger, Number, Opening, Operation};
-use super::{CancelCause, RunKey, Verdict, millis, pack, pack_with, unpack_with};
+use super::{CancelCause, Route, RunKey, Seed, Verdict, millis, pack, pack_with, unpack_with};
 use super::{Own, Payload, Refusal, Rows, Rule, RunRow, Seen, Space, Stop, StoredMessage, StoredPost, Trigger};
 use crate::base::{Level, Span};
 
@@ -33,12 +33,13 @@ const REMINDER_BYTES_MAX: usize = 64 << 10;
 /// The firing whose handler runs.
 pub(super) struct Firing {
     pub(super) id: InvocationId,
+    pub(super) seed: Seed,
     name: String,
     number: Number,
-    /// The content of its row.
+    /// The content of its row, without the seed.
     reminder: StoredReminder,
-    /// Whether the row says already that the firing is open.
-    is_open: bool,
+    /// What follows that content, if the row says already that the firing is open.
+    open: Option<OpenFiring>,
     /// Whether the handler gets the result of `complete_later`.
     is_result: bool,
 }
@@ -110,13 +111,24 @@ impl Ledger {
     }
 
     /// Sets a reminder.
-    pub(crate) fn remind(&mut self, name: &str, when: When, action: Action, now: SystemTime) -> Result<(), Refusal> {
+    pub(crate) fn remind(
+        &mut self,
+        name: &str,
+        when: When,
+        mut action: Action,
+        now: SystemTime,
+    ) -> Result<(), Refusal> {
         Refusal::check_size(Payload::ReminderName, name.len(), REMINDER_NAME_BYTES_MAX)?;
         if is_of_run(name) {
             return Err(FlowFault::NameOfRun.into());
         }
-        if let Action::Handle(message) | Action::Post(StoredPost { message, .. }) = &action {
+        if let Some(message) = action.message() {
             Refusal::check_size(Payload::StoredMessage, message.body.len(), REMINDER_BYTES_MAX)?;
+            // Each firing of a periodic reminder is a cause of its own.
+            if !when.repeats() {
+                let seed = self.next_seed(Route::Reminder(name, &when), message, now);
+                action.replace_seed(seed);
+            }
         }
         if let Some(row) = self.row(Space::Reminders, name)? {
             return match row.run()? {
@@ -247,9 +259,17 @@ impl Ledger {
         if asked.any(|operation| operation.is_on(Space::Reminders, firing.name.as_bytes())) {
             return Err(Rule::OpenFiringChanged.into());
         }
-        let opens = !firing.is_open && self.group.level() >= Level::OPEN_FIRINGS;
-        let open = OpenFiring { next: None };
-        let opening = opens.then(|| Operation::amend(&firing.name, pack_with(&firing.reminder, Some(&open))));
+
+        let opens = firing.open.is_none() && self.group.level() >= Level::OPEN_FIRINGS;
+        // After a crash, the handler commits a second time. That work must not get the keys of this record's work.
+        let spends_seed = !firing.seed.is_spent && self.has_seeds();
+        let opening = (opens || spends_seed).then(|| {
+            let mut reminder = firing.reminder.clone();
+            reminder.action.replace_seed(spends_seed.then_some(Seed { is_spent: true, ..firing.seed }));
+            let open = firing.open.clone().unwrap_or(OpenFiring { next: None });
+            Operation::amend(&firing.name, pack_with(&reminder, Some(&open)))
+        });
+
         self.rows()?.complete_later(self.group.entity_type(), self.id(), &firing.name, firing.number, future);
         let draft = self.draft();
         draft.closing = opening;
@@ -267,14 +287,24 @@ impl Ledger {
         if let Some(run) = row.run()? {
             return self.judge_run(guard, run, &row, now);
         }
-        let (reminder, open) = row.reminder()?;
+
+        let (mut reminder, open) = row.reminder()?;
         // The runner and this cell may each have a clock that is off by the tolerance.
         let is_early = millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned;
         if result.is_none() && is_early && !reminder.begins_run_now(self.handlers.flows) {
             return Err(Refusal::NotDue);
         }
-        let is_open = open.is_some();
-        let setting = open.and_then(|open| open.next);
+
+        let is_result = result.is_some();
+        // Another cluster can give a row the same number, and hardly at the same time.
+        let parts: [&[u8]; 5] =
+            [b"firing", name.as_bytes(), &number.to_bytes(), &reminder.planned.to_le_bytes(), &[is_result.into()]];
+        let id = self.id_of(&parts);
+        // The stored seed belongs to this firing, so the next one must not inherit it.
+        let seed = reminder.action.replace_seed(None).unwrap_or_else(|| self.seed_in_cluster(id));
+        let seed = if is_result { seed.vary("result", 0) } else { seed };
+
+        let setting = open.as_ref().and_then(|open| open.next.clone());
         let next = match &setting {
             Some(next) => Some(next.clone()),
             None => {
@@ -286,13 +316,12 @@ impl Ledger {
         let message = match (result, &reminder.action) {
             (Some(message), _) | (None, Action::Handle(message)) => message.clone(),
             (None, Action::Delete) => return Ok(Verdict::act(closing, Effect::Delete)),
-            (None, Action::Post(post)) => return Ok(Verdict::act(closing, Effect::Post(post.clone()))),
+            (None, Action::Post(post)) => {
+                let message = post.message.clone().caused_by(seed, Route::Post(&post.address()));
+                return Ok(Verdict::act(closing, Effect::Post(StoredPost { message, ..post.clone() })));
+            }
         };
-        let is_result = result.is_some();
-        // Another cluster can give a row the same number, and hardly at the same time.
-        let parts: [&[u8]; 5] =
-            [b"firing", name.as_bytes(), &number.to_bytes(), &reminder.planned.to_le_bytes(), &[is_result.into()]];
-        let id = self.id_of(&parts);
+
         if let Some(flow) = FlowOf::find(self.handlers.flows, message.tag()).filter(|_| !is_result) {
             if flow.rules.is_none() {
                 let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
@@ -303,8 +332,9 @@ impl Ledger {
                 return Ok(Verdict::act(closing, Effect::Nothing));
             }
         }
+
         let tag = self.handlers.tag_of(&message)?;
-        let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };
+        let firing = Firing { id, seed, name: name.clone(), number: *number, reminder, open, is_result };
         Ok(Verdict::Run(Opening { tag, body: message.body, closing, trigger: Trigger::Firing(Box::new(firing)) }))
     }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::When;
 use crate::codec::plain::Cursor;
-use crate::ledger::{FlowOf, Number, StoredMessage, StoredPost};
+use crate::ledger::{FlowOf, Number, Seed, StoredMessage, StoredPost};
 
 /// The content of a reminder's row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,6 +41,25 @@ pub(crate) enum Action {
     Handle(StoredMessage),
     Delete,
     Post(StoredPost),
+}
+
+impl Action {
+    pub(super) fn message(&self) -> Option<&StoredMessage> {
+        match self {
+            Self::Handle(message) | Self::Post(StoredPost { message, .. }) => Some(message),
+            Self::Delete => None,
+        }
+    }
+
+    /// Replaces the seed of its message, and returns the previous one.
+    pub(super) fn replace_seed(&mut self, seed: Option<Seed>) -> Option<Seed> {
+        match self {
+            Self::Handle(message) | Self::Post(StoredPost { message, .. }) => {
+                std::mem::replace(&mut message.seed, seed)
+            }
+            Self::Delete => None,
+        }
+    }
 }
 
 /// Holds while the row of the reminder has this number.

@@ -274,7 +274,8 @@ fn span() -> Span {
 
 pub(super) fn guards() -> Vec<Vec<u8>> {
     let (number, name, body) = (Number { term: 4, count: 300 }, "name".to_owned(), Bytes::from_static(b"body"));
-    let message = StoredMessage { name: name.clone(), version: 2, schema: "u8".to_owned(), body: body.clone() };
+    let message =
+        StoredMessage { name: name.clone(), version: 2, schema: "u8".to_owned(), body: body.clone(), seed: None };
     let range = PostRange { source: Source { family: 3, bucket: 7 }, after: Number::default(), number };
     let post = StoredPost {
         entity_type: name.clone(),
@@ -318,6 +319,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(13_u8, StoredMessage::withdrawing(&caller, ""))),
         encoded(&(13_u8, message.clone().undone_by(&caller))),
         encoded(&(13_u8, samples::failed())),
+        encoded(&(13_u8, StoredMessage { seed: Some(InvocationId::of(&[]).into()), ..message.clone() })),
         encoded(&(14_u8, Put::Steer(Steer::Cancel { name: name.clone(), began: 1 << 40, is_forced: true }))),
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
@@ -357,7 +359,7 @@ pub(super) fn run_row() -> RunRow {
 
 fn run_row_of(level: u16) -> RunRow {
     let body = Bytes::from_static(b"body");
-    let message = StoredMessage { name: "name".to_owned(), version: 2, schema: "u8".to_owned(), body };
+    let message = StoredMessage { name: "name".to_owned(), version: 2, schema: "u8".to_owned(), body, seed: None };
     let mut run = RunRow::begin(InvocationId::of(&[]), &deletion(1 << 40), &message, Some(deletion(1 << 41)), level);
     run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
     run.open = Some(open_call());
@@ -411,7 +413,8 @@ fn findings_of_runs() -> [Found; 3] {
 fn findings_of_operators() -> [Found; 3] {
     let body = Bytes::from_static(b"body");
     let sizes = Sizes { entities: 300, bytes: 1 << 40, largest: vec![((2, "alice".into()), 300)] };
-    let message = StoredMessage { name: "pay".to_owned(), version: 2, schema: "u8".to_owned(), body: body.clone() };
+    let message =
+        StoredMessage { name: "pay".to_owned(), version: 2, schema: "u8".to_owned(), body: body.clone(), seed: None };
     [
         Found::Sizes(sizes, Some(b"bob".to_vec())),
         Found::Message(Some(message)),

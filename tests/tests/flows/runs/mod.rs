@@ -5,6 +5,7 @@ mod cancels;
 mod clusters;
 mod deploys;
 mod fans;
+mod keys;
 mod loops;
 mod operators;
 mod outcomes;

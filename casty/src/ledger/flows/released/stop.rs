@@ -7,7 +7,9 @@ use crate::codec::{DecodeError, decode};
 use crate::ledger::flows::replay::Halt;
 use crate::ledger::flows::{Entry, Form, Kind, Polled, Replay, Resumed, RunEvent, RunRow, StepName, Stop};
 use crate::ledger::refusal::FlowFault;
-use crate::ledger::{Action, Fate, Ledger, Operation, Refusal, StoredMessage, StoredReminder, When, millis};
+use crate::ledger::{
+    Action, Fate, Ledger, Operation, Refusal, Route, Seed, StoredMessage, StoredReminder, When, millis,
+};
 
 /// A run that has ended, and whose result goes to `then`.
 pub(crate) struct Ended {
@@ -217,8 +219,11 @@ impl Replay {
     fn end(self, ledger: &mut Ledger, event: RunEvent) -> Result<Option<Ended>, Refusal> {
         if event == RunEvent::Undone {
             let undos = Entry::undos(&self.run.transcript).map_err(FlowFault::UnreadableUndo)?;
-            for (call, message) in undos.into_iter().rev() {
-                ledger.post(call.address(), message, self.now)?;
+            for (position, (call, message)) in undos.into_iter().enumerate().rev() {
+                let to = call.address();
+                let undone = Seed::from(self.run.row.id).vary("call", position as u64);
+                let message = message.caused_by(undone, Route::Undo(&to));
+                ledger.post_seeded(to, message, self.now)?;
             }
         }
         // `then` has the id of a step without a name.

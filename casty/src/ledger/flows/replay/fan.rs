@@ -96,7 +96,7 @@ impl Replay {
                 self.check_type(entry.step, item.schema, reply, &[item.value])?;
                 let Some(undo) = make(item.message(), item.value).map_err(|why| refused(why.into()))? else { continue };
                 self.limits.check_size(&undo.body).map_err(refused)?;
-                undos.push((item.address(), undo));
+                undos.push((item.address(), StoredMessage { seed: item.seed(), ..undo }));
             }
         }
         let batch = Batch::new(undos, window.into());

@@ -22,6 +22,7 @@ use crate::codec::plain::Cursor;
 use crate::codec::{DecodeError, EncodeError, Format, decode, tag};
 use crate::ledger::refusal::{FlowFault, StepFault};
 use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
+use crate::ledger::{Route, Seed};
 
 /// The longest name of a step that is no call, in bytes.
 const STEP_NAME_BYTES_MAX: usize = 128;
@@ -30,8 +31,8 @@ const STEP_NAME_BYTES_MAX: usize = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Attempt {
-    /// The same in all attempts of this step, and different in each other step and run. Give it to the other system as its idempotency
-    /// key.
+    /// The same in all attempts of this step, and different in each other step and run. Give it to the other system as its
+    /// [idempotency key](crate::guide::flows#idempotency-keys).
     pub key: InvocationId,
     /// How many earlier attempts have failed. In a `run` step, an operator's [retry](crate::durable::Stuck::retry) sets it back to 0.
     pub failures: u32,
@@ -545,7 +546,11 @@ impl Replay {
     ) {
         debug_assert!(self.run.row.open.is_none(), "a call is posted again");
         let caller = ledger.caller(self.address());
-        match post.and_then(|(to, message)| ledger.post(to, message.called_by(&caller?), self.now)) {
+        let posted = post.and_then(|(to, message)| {
+            let message = message.caused_by(Seed::from(self.id(step.name)), Route::Post(&to));
+            ledger.post_seeded(to, message.called_by(&caller?), self.now)
+        });
+        match posted {
             Ok(()) => self.open(step, millis(self.now + STUCK_AFTER)),
             Err(why) => {
                 self.run.row.open = Some(step.opened(millis(self.now), 0));

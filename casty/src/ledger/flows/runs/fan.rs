@@ -14,7 +14,7 @@ use crate::codec::{DecodeError, decode, encode};
 use crate::ledger::flows::limits::RUN_BYTES_MAX;
 use crate::ledger::flows::{Entry, Kind, RunRow, StepName};
 use crate::ledger::refusal::StepFault;
-use crate::ledger::{Address, StoredMessage};
+use crate::ledger::{Address, InvocationId, Seed, StoredMessage};
 
 /// The open fan-out of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ pub(in crate::ledger) enum ItemEnd {
 /// An item in a transcript.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::ledger) struct Item<'a> {
-    /// Has its target and its message.
+    /// Has its target and its message. From level 4 on, its name is its seed.
     call: Entry<'a>,
     /// `None` if it has no answer, or was not made.
     pub(in crate::ledger) end: Option<ItemEnd>,
@@ -115,8 +115,8 @@ impl ItemEnd {
 
 impl<'a> Item<'a> {
     /// Returns the entry of a new item.
-    pub(super) fn entry(to: &'a Address, message: &'a [u8]) -> Entry<'a> {
-        let step = StepName { kind: Kind::Item, ..StepName::of_call("", &to.entity_type, &to.entity) };
+    pub(super) fn entry(to: &'a Address, message: &'a [u8], seed: &'a [u8]) -> Entry<'a> {
+        let step = StepName { kind: Kind::Item, name: seed, ..StepName::of_call("", &to.entity_type, &to.entity) };
         Entry { step, is_err: false, schema: &[], value: message }
     }
 
@@ -147,6 +147,10 @@ impl<'a> Item<'a> {
         self.call.step.address()
     }
 
+    pub(in crate::ledger) fn seed(&self) -> Option<Seed> {
+        Some(InvocationId::from_bytes(self.call.step.name.try_into().ok()?).into())
+    }
+
     pub(in crate::ledger) fn message(&self) -> &'a [u8] {
         self.call.value
     }
@@ -155,7 +159,7 @@ impl<'a> Item<'a> {
 impl Fan {
     pub(super) fn new(message: StoredMessage, first_page: u16, items: u16, window: u16) -> Self {
         Self {
-            message: StoredMessage { body: Bytes::new(), ..message },
+            message: StoredMessage { body: Bytes::new(), seed: None, ..message },
             first_page,
             items,
             window,

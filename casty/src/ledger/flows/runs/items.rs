@@ -11,9 +11,9 @@ use super::fan::{Fan, Item};
 use super::{RunKey, STUCK_AFTER};
 use crate::base::{LATEST, label};
 use crate::codec::tag;
-use crate::ledger::flows::{Caller, Entry, Kind, RunRow, StepAddress, page_name};
+use crate::ledger::flows::{Caller, Kind, RunRow, StepAddress, page_name};
 use crate::ledger::refusal::{FlowFault, StepFault};
-use crate::ledger::{Address, Ledger, Operation, Refusal, Space, StoredMessage, millis};
+use crate::ledger::{Address, Ledger, Operation, Refusal, Route, Seed, Space, StoredMessage, Twins, millis};
 
 /// The most items of a fan-out.
 const ITEMS_MAX: usize = 10_000;
@@ -38,31 +38,46 @@ const FILL_BYTES: usize = 3 << 19;
 pub(crate) struct Batch {
     /// The message of all items. Only its body differs.
     message: StoredMessage,
-    items: Vec<(Address, Bytes)>,
+    items: Vec<Unposted>,
     window: u16,
     /// Whether all items have the stored message of an `undo`.
     is_stored: bool,
+}
+
+/// An item before it is posted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Unposted {
+    to: Address,
+    body: Bytes,
+    /// In a page, this is its own seed. In a batch, it is the seed of the item that it undoes.
+    seed: Option<Seed>,
 }
 
 /// The last page of items that a record has read.
 #[derive(Default)]
 struct Read {
     page: Option<u16>,
-    items: Vec<(Address, Bytes)>,
+    items: Vec<Unposted>,
 }
 
 impl Batch {
     /// Collects posts that have one type of message.
     pub(crate) fn new(posts: Vec<(Address, StoredMessage)>, window: usize) -> Self {
-        let none = || StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new() };
+        let none =
+            || StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new(), seed: None };
         let message = posts.first().map_or_else(none, |(_, message)| message.clone());
-        let items = posts.into_iter().map(|(to, message)| (to, message.body)).collect();
+        let items =
+            posts.into_iter().map(|(to, message)| Unposted { to, body: message.body, seed: message.seed }).collect();
         Self { message, items, window: window.clamp(1, WINDOW_MAX) as u16, is_stored: false }
     }
 
-    /// Returns a batch in which all targets get one message.
-    pub(super) fn of_one(message: StoredMessage, targets: impl Iterator<Item = Address>, window: u16) -> Self {
-        let items = targets.map(|to| (to, message.body.clone())).collect();
+    /// Returns a batch in which all targets get one undo. Each target comes with the seed of the undone item.
+    pub(super) fn of_one(
+        message: StoredMessage,
+        targets: impl Iterator<Item = (Address, Option<Seed>)>,
+        window: u16,
+    ) -> Self {
+        let items = targets.map(|(to, seed)| Unposted { to, body: message.body.clone(), seed }).collect();
         Self { message, items, window: window.max(1), is_stored: true }
     }
 
@@ -92,11 +107,22 @@ impl Batch {
     pub(super) fn wire_name(&self) -> &str {
         self.message.wire_name()
     }
+
+    /// Returns the seed of each item, in a step or in the undo of a step that has this seed.
+    fn seeds(&self, step: Seed, is_undo: bool) -> Vec<Seed> {
+        let mut twins = Twins::default();
+        let mut seeds = Vec::with_capacity(self.len());
+        for Unposted { to, body, seed: undone } in &self.items {
+            let route = if is_undo { Route::Undo(to) } else { Route::Post(to) };
+            seeds.push(twins.distinct(undone.unwrap_or(step).derive(route, self.wire_name(), body)));
+        }
+        seeds
+    }
 }
 
-fn bytes_of(items: &[(Address, Bytes)], other: Option<&StoredMessage>) -> usize {
+fn bytes_of(items: &[Unposted], other: Option<&StoredMessage>) -> usize {
     // An entry has two bytes and five lengths besides.
-    let of_item = |(to, body): &(Address, Bytes)| {
+    let of_item = |Unposted { to, body, .. }: &Unposted| {
         to.entity_type.len() + to.entity.as_str().len() + other.map_or(body, |other| &other.body).len() + 8
     };
     items.iter().map(of_item).sum()
@@ -114,6 +140,21 @@ fn call_of(message: &StoredMessage, body: Bytes, caller: &Caller, is_undo: bool)
     }
 }
 
+impl RunRow {
+    /// Returns the seed with which an item of the open fan-out is posted.
+    fn seed_of_post(&self, item: u16, stored: Option<Seed>) -> Seed {
+        // An item from before level 4 has no seed, but its position is stored.
+        let seed = stored.unwrap_or_else(|| Seed::from(self.id.of_step(self.place())).vary("item", item.into()));
+        match self.course() {
+            // A run that has failed may have voided its keys, so an undo that is a flow needs new ones in each round.
+            Some(course) if course.undoing.is_some() && self.has_children() => {
+                seed.vary("round", course.tries.failures.into())
+            }
+            _ => seed,
+        }
+    }
+}
+
 impl Ledger {
     /// Fails unless this step can post each item of a batch. So no item begins if another one can never be made.
     pub(in crate::ledger) fn check_batch(&self, batch: &Batch, step: StepAddress) -> Result<(), StepFault> {
@@ -126,7 +167,7 @@ impl Ledger {
         }
         let is_own_flow = batch.message.is_child() && step.key().map(RunKey::flow) == Some(tag(batch.wire_name()));
         let caller = self.caller(step.of_item(u16::MAX))?;
-        for (to, body) in &batch.items {
+        for Unposted { to, body, .. } in &batch.items {
             if is_own_flow && to.entity_type == caller.entity_type && to.entity == caller.entity {
                 return Err(StepFault::OwnChild);
             }
@@ -136,7 +177,14 @@ impl Ledger {
     }
 
     /// Stores the items of the open step or undo of a run. Of a large undo, it stores the next ones for which the record has room.
-    pub(super) fn store_items(&mut self, name: &str, run: &mut RunRow, batch: Batch) -> Result<(), FlowFault> {
+    pub(super) fn store_items(
+        &mut self,
+        name: &str,
+        run: &mut RunRow,
+        batch: Batch,
+        step: Seed,
+    ) -> Result<(), FlowFault> {
+        let seeds = if self.has_seeds() { batch.seeds(step, run.undoing().is_some()) } else { Vec::new() };
         let first_page = run.fan().map_or(run.pages, |fan| fan.first_page);
         let fan = Fan::new(batch.message, first_page, batch.items.len() as u16, batch.window);
         if run.fan().is_some_and(|begun| *begun != fan) {
@@ -152,8 +200,12 @@ impl Ledger {
             if may_pause && position > stored && self.drafted_bytes() + bytes_of(page, None) > FILL_BYTES {
                 break;
             }
-            for (to, message) in page {
-                run.add(&Item::entry(to, message));
+            for (number, item) in (position * usize::from(PAGE_ITEMS)..).zip(page) {
+                let seed = seeds.get(number).map(|seed| seed.id.to_bytes());
+                let seed = seed.as_slice().as_flattened();
+                run.add(&Item::entry(&item.to, &item.body, seed));
+                // A run that fits its limit without seeds must also fit with them.
+                run.bytes -= seed.len() as u64;
             }
             self.push(run.end_page(name));
         }
@@ -176,8 +228,8 @@ impl Ledger {
         let mut read = Read::default();
         if run.has_to_tell() {
             for item in run.fan().map(|fan| fan.open.clone()).unwrap_or_default() {
-                let (to, _) = self.item(name, run, item, &mut read)?;
-                self.post(to, StoredMessage::cancelling(&step.clone().of_item(item)), now)?;
+                let Unposted { to, .. } = self.item(name, run, item, &mut read)?;
+                self.post_seeded(to, StoredMessage::cancelling(&step.clone().of_item(item)), now)?;
             }
             if let Some(fan) = run.fan_mut() {
                 fan.has_told = true;
@@ -188,7 +240,8 @@ impl Ledger {
         while self.may_post()
             && let Some(item) = run.next_item()
         {
-            let (to, body) = self.item(name, run, item, &mut read)?;
+            let Unposted { to, body, seed } = self.item(name, run, item, &mut read)?;
+            let seed = run.seed_of_post(item, seed);
             let Some(fan) = run.fan_mut() else { break };
             let call = call_of(&fan.message, body, &self.caller(step.clone().of_item(item))?, is_undo);
             bytes += Operation::HEADER_BYTES + to.entity.as_str().len() + call.schema.len() + call.body.len();
@@ -196,7 +249,7 @@ impl Ledger {
                 // The run stays due, and its next record has room for the item.
                 break;
             }
-            self.post_of_step(to, call, millis(now))?;
+            self.post_of_step(to, StoredMessage { seed: Some(seed), ..call }, millis(now))?;
             if let Some(fan) = run.fan_mut() {
                 fan.begin(item);
             }
@@ -251,13 +304,16 @@ impl Ledger {
     }
 
     /// Returns the target and the message of an item.
-    fn item(&self, name: &str, run: &RunRow, item: u16, read: &mut Read) -> Result<(Address, Bytes), Refusal> {
+    fn item(&self, name: &str, run: &RunRow, item: u16, read: &mut Read) -> Result<Unposted, Refusal> {
         let number = run.fan().ok_or(FlowFault::MalformedTranscript)?.first_page + item / PAGE_ITEMS;
         if read.page != Some(number) {
             let page = self.page(&page_name(name.as_bytes(), number))?;
-            // The first page begins with the entries that precede the fan-out.
-            let items = Entry::all(&page).filter(|entry| entry.step.kind == Kind::Item);
-            read.items = items.map(|entry| (entry.step.address(), page.slice_ref(entry.value))).collect();
+            let unposted = |item: &Item<'_>| Unposted {
+                to: item.address(),
+                body: page.slice_ref(item.message()),
+                seed: item.seed(),
+            };
+            read.items = Item::all(&page).iter().map(unposted).collect();
             read.page = Some(number);
         }
         Ok(read.items.get(usize::from(item % PAGE_ITEMS)).ok_or(FlowFault::MalformedTranscript)?.clone())

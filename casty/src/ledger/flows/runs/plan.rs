@@ -7,11 +7,13 @@ use super::past::{PastStep, past_steps};
 use super::{At, Batch, History, Item, Order, RunState, STUCK_AFTER, StepEnd};
 use crate::base::label;
 use crate::codec::decode;
-use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, StepName, opening, page_name};
+use crate::ledger::flows::{
+    Entry, Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, StepName, opening, page_name,
+};
 use crate::ledger::guard::Effect;
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
-use crate::ledger::{millis, pack};
+use crate::ledger::{Route, Seed, millis, pack};
 
 /// The task of the next record of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +39,11 @@ impl Plan {
     /// Returns the plan that takes a call back with this message.
     pub(in crate::ledger) fn undo_call(to: Address, undo: StoredMessage) -> Self {
         // An undo that is a flow has succeeded only with its outcome.
-        if undo.is_child() { Self::FanOut(Batch::of_one(undo, [to].into_iter(), 1)) } else { Self::PostUndo(to, undo) }
+        if undo.is_child() {
+            Self::FanOut(Batch::of_one(undo, [(to, None)].into_iter(), 1))
+        } else {
+            Self::PostUndo(to, undo)
+        }
     }
 }
 
@@ -49,7 +55,7 @@ impl PastStep<'_> {
         }
         let window = decode(self.entry.value).unwrap_or_default();
         let made = Item::all(self.part).into_iter().rev().filter(|item| item.end.is_some_and(|end| end.is_success()));
-        Plan::FanOut(Batch::of_one(undo, made.map(|item| item.address()), window))
+        Plan::FanOut(Batch::of_one(undo, made.map(|item| (item.address(), item.seed())), window))
     }
 }
 
@@ -100,6 +106,21 @@ impl Resumed {
             };
         }
         Ok(Plan::End)
+    }
+
+    /// Returns the seed of the open step, or of the step that is being undone. Unlike the place of an undo, it does not
+    /// depend on how far the run has come.
+    fn seed_of_step(&self) -> Result<Seed, FlowFault> {
+        let (place, step) = match self.row.undoing() {
+            Some(undoing) => {
+                let place = undoing.below.saturating_sub(1);
+                let mut steps = Entry::all(&self.transcript).map(|entry| entry.step).filter(|step| step.kind.is_step());
+                (place, steps.nth(place.into()))
+            }
+            None => (self.row.steps, self.row.open.as_ref().map(OpenStep::name)),
+        };
+        let step = step.ok_or(FlowFault::MalformedTranscript)?;
+        Ok(self.row.id.of_named_step(place, step.name).into())
     }
 
     /// Returns whether the end of the run calls `then`, if its flow has one.
@@ -168,13 +189,16 @@ impl Ledger {
                     deadline: millis(now + STUCK_AFTER),
                 });
                 let step = StepAddress { name: run.name.clone(), run: run.row.id, place: run.row.place() };
+                // A try that fails is rolled back, so all tries can have one seed.
+                let undo = undo.caused_by(run.seed_of_step()?, Route::Undo(&to));
                 self.post_of_step(to, undo.undone_by(&self.caller(step)?), millis(now))?;
             }
             Plan::FanOut(batch) => {
                 if run.row.undoing().is_some() {
                     run.row.open = Some(StepName::new(batch.kind(), batch.wire_name()).opened(millis(now), 0));
                 }
-                self.store_items(&run.name, &mut run.row, batch)?;
+                let step = run.seed_of_step()?;
+                self.store_items(&run.name, &mut run.row, batch, step)?;
             }
             Plan::Begin => self.end_pause(&mut run.row, millis(now))?,
             Plan::Again(message) => {

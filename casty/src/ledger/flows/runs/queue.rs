@@ -14,7 +14,7 @@ use crate::base::{Direction, RangeScan, Span, stable_hash};
 use crate::ledger::flows::limits::STEP_VALUE_BYTES_MAX;
 use crate::ledger::flows::{Form, RunEvent, RunRow, no_flow};
 use crate::ledger::{Action, FlowOf, Ledger, Operation, Payload, Refusal, Space, StoredMessage, StoredReminder, When};
-use crate::ledger::{RunRules, millis, pack, unpack};
+use crate::ledger::{Route, RunRules, millis, pack, unpack};
 
 /// The most runs of one flow that wait for their turn in one entity.
 const QUEUED_RUNS_MAX: u32 = 65_536;
@@ -77,13 +77,14 @@ impl Ledger {
             return Err(Refusal::QueueFull { waiting: queue.queued });
         }
         let children = queue.children;
+        let seed = self.next_seed(Route::Run, message, now);
         let now = millis(now);
         let key = queue.last.next(now, stable_hash(&self.invocation_id().to_bytes()) as u32);
         queue.last = key;
         let name = key.name();
         let reminder = StoredReminder { planned: now, when: When::now(), action: Action::Delete };
-        let mut run =
-            RunRow::begin(self.id_of(&[b"run", name.as_bytes()]), &reminder, message, None, self.group.level());
+        let id = seed.map_or_else(|| self.id_of(&[b"run", name.as_bytes()]), |seed| seed.id);
+        let mut run = RunRow::begin(id, &reminder, message, None, self.group.level());
         let RunRules { keep, deadline, has_then, .. } = rules;
         let parent = self.adopt(key);
         let is_child = parent.is_some();

@@ -68,6 +68,12 @@ impl Charter {
         encode(self).map_or(0, |bytes| stable_hash(&bytes))
     }
 
+    /// Returns an identity that the cluster shares only with its restored copies. The incarnation of each founder is the
+    /// microsecond of its start. Idempotency keys depend on this hash, so it must never change.
+    pub(crate) fn founding_id(&self) -> u64 {
+        encode(&self.founders).map_or(0, |bytes| stable_hash(&bytes))
+    }
+
     /// Returns whether a node is among the founders.
     pub(crate) fn has(&self, key: NodeKey) -> bool {
         self.founders.iter().any(|founder| founder.key() == key)
