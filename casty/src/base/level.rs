@@ -129,6 +129,9 @@ impl Level {
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 
+    /// The level from which a run stores what has started it.
+    pub(crate) const STARTERS: u16 = 4;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -16,7 +16,7 @@ use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_
 use crate::base::{EntityId, StableMap, Tally, label, line};
 use crate::cell::HandlerOutcome;
 use crate::codec::tag;
-use crate::ledger::RunEvent;
+use crate::ledger::{RunEvent, Skipped};
 
 const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";
@@ -26,12 +26,13 @@ const QUEUED: &str = "casty_entity_queue_depth";
 const CALLS: &str = "casty_entity_calls_total";
 const DROPPED: &str = "casty_entity_dropped_errors_total";
 const RUNS: &str = "casty_flow_runs_total";
+const SKIPPED: &str = "casty_flow_skipped_firings_total";
 const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
 const FEEDS: &str = "casty_subscription_feeds";
 
-/// A node logs one dropped error of each message in this time at most.
+/// A node logs one dropped error of each message, and one skipped firing of each flow, in this time at most.
 const DROPPED_LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// One in this many deliveries to an entity is ranked.
@@ -61,7 +62,28 @@ pub(crate) struct EntityMeters {
     messages: RwLock<StableMap<usize, Arc<MessageMeters>>>,
     /// The counters of each flow, in the order of [`RunEvent`].
     runs: RwLock<StableMap<String, [Counter; 4]>>,
+    /// The skipped firings of each flow.
+    skipped: Mutex<StableMap<&'static str, (Counter, LogThrottle)>>,
     load: Mutex<Load>,
+}
+
+/// Lets the log show one event of a kind in each [period](DROPPED_LOG_PERIOD).
+#[derive(Default)]
+struct LogThrottle {
+    logged: Option<Instant>,
+    not_logged: u64,
+}
+
+impl LogThrottle {
+    /// Takes some events. If the first one may be logged, returns how many were left out before it.
+    fn admit(&mut self, events: u64) -> Option<u64> {
+        if self.logged.is_some_and(|logged| logged.elapsed() < DROPPED_LOG_PERIOD) {
+            self.not_logged += events;
+            return None;
+        }
+        self.logged = Some(Instant::now());
+        Some(std::mem::replace(&mut self.not_logged, events - 1))
+    }
 }
 
 /// The entities with the most requests and panics since this was last taken.
@@ -80,8 +102,7 @@ struct MessageMeters {
     failed: Counter,
     refused: Counter,
     dropped: Counter,
-    /// When the log has last shown a dropped error, and how many there have been since.
-    dropped_log: Mutex<(Option<Instant>, u64)>,
+    dropped_log: Mutex<LogThrottle>,
     seconds: Histogram,
     times: Tally,
     panics: AtomicU64,
@@ -114,6 +135,7 @@ impl EntityMeters {
             queued: Gauge::new(QUEUED, &labels),
             messages: RwLock::default(),
             runs: RwLock::default(),
+            skipped: Mutex::default(),
             load: Mutex::default(),
         }
     }
@@ -180,6 +202,32 @@ impl EntityMeters {
         };
         let counters = || ["begun", "ended", "undone", "stuck"].map(counter);
         self.runs.write().entry(flow.to_owned()).or_insert_with(counters)[event as usize].increment(1);
+    }
+
+    /// Counts and logs the firings that a periodic reminder has skipped.
+    #[cold]
+    pub(super) fn skipped(&self, entity: &EntityId, skipped: &Skipped) {
+        let mut flows = self.skipped.lock();
+        let (counter, log) = flows.entry(skipped.flow).or_insert_with(|| {
+            let labels = [
+                ("system", Cow::from(self.system.clone())),
+                ("type", self.entity_type.clone().into()),
+                ("flow", skipped.flow.into()),
+            ];
+            (Counter::new(SKIPPED, &labels), LogThrottle::default())
+        });
+        counter.increment(skipped.firings);
+
+        let Some(not_logged) = log.admit(skipped.firings) else { return };
+        drop(flows);
+        tracing::warn!(
+            entity_type = %label(&self.entity_type),
+            entity = %label(entity),
+            flow = %label(&skipped.flow),
+            reminder = %label(&skipped.reminder),
+            not_logged,
+            "a periodic reminder skipped a firing because an earlier run had not finished"
+        );
     }
 
     /// Counts an entity that has left memory, with the messages that it has not handled.
@@ -251,13 +299,7 @@ impl EntityMeters {
         let meters = self.add(message);
         meters.dropped.increment(1);
         self.failed_unasked();
-        let mut log = meters.dropped_log.lock();
-        if log.0.is_some_and(|logged| logged.elapsed() < DROPPED_LOG_PERIOD) {
-            log.1 += 1;
-            return;
-        }
-        let (_, not_logged) = std::mem::replace(&mut *log, (Some(Instant::now()), 0));
-        drop(log);
+        let Some(not_logged) = meters.dropped_log.lock().admit(1) else { return };
         tracing::warn!(
             entity_type = %label(&self.entity_type),
             entity = %label(entity),
@@ -414,5 +456,6 @@ fn describe() {
     describe_counter(CALLS, "Handler runs of entities, by outcome.");
     describe_counter(DROPPED, "Errors that handlers of reminders and posts have returned, and that no caller gets.");
     describe_counter(RUNS, "Runs of flows that have begun, have ended, were undone, or have got stuck at a step.");
+    describe_counter(SKIPPED, "Firings of periodic reminders that were skipped because an earlier run was unfinished.");
     describe_seconds(HANDLER, "How long handlers of entities run, without the commit.");
 }

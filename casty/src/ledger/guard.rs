@@ -9,7 +9,7 @@ use super::flows::Resumed;
 use super::{
     Called, Cancel, CancelCause, Consumed, Replay, RunKey, Steer, StepAddress, StoredMessage, StoredPost, Trigger,
 };
-use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard};
+use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard, Skipped};
 use crate::codec::{DecodeError, decode, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
@@ -212,6 +212,8 @@ pub(super) enum Effect {
     Steer(Steer),
     /// Ends a stopped run whose function the program lacks.
     GiveUp(Box<Resumed>),
+    /// Counts a firing that starts no run.
+    Skip(Skipped),
     Nothing,
 }
 
@@ -279,6 +281,10 @@ impl Ledger {
             Effect::CancelChild(step) => self.cancel_child(&step, now),
             Effect::Steer(steer) => self.steer(steer, now),
             Effect::GiveUp(run) => Replay::new(*run, &[], self.group.level(), now).give_up(self),
+            Effect::Skip(skipped) => {
+                self.draft().own.skipped = Some(skipped);
+                Ok(())
+            }
             Effect::Nothing => Ok(()),
             Effect::Delete => return Fate::Deleted,
         };

@@ -74,7 +74,7 @@ pub(crate) use self::refusal::{NoTable, Refusal, Rule};
 pub use self::reminders::CronError;
 use self::reminders::Firing;
 pub use self::reminders::When;
-pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, StoredReminder};
+pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, Skipped, StoredReminder};
 pub(crate) use self::rows::{Number, Operation, Space, pack, pack_with, unpack, unpack_with};
 use self::seeds::{Route, Seed, Twins};
 pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
@@ -155,6 +155,7 @@ struct Own {
     end: Option<RunEvent>,
     /// The runs of a `#[flow]` that it has begun and ended, each with the wire name of its flow.
     events: Vec<(&'static str, RunEvent)>,
+    skipped: Option<Skipped>,
     /// The cancel that the closure of a step has made of its own run.
     cancels_own_run: Option<Cancel>,
     /// The operations that wake other runs, once these are known. The record has them only if it changes the state.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Source, Space, StoredMessage};
+use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
 use crate::base::{EntityId, RangeScan, RequestId};
 
 /// The entity that a ledger belongs to.
@@ -59,6 +59,9 @@ pub(crate) trait GroupView: Send + Sync {
 
     /// Counts a run of the flow with this wire name.
     fn count_run(&self, _flow: &'static str, _event: RunEvent) {}
+
+    /// Counts and logs the firings that a reminder of this entity has skipped.
+    fn count_skipped(&self, _id: &EntityId, _skipped: &Skipped) {}
 }
 
 /// The committed rows that the entities of a group have beside their states.

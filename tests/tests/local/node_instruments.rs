@@ -92,6 +92,11 @@ impl Silent {
 
     fn ended(&mut self, _: Result<(), ()>) {}
 
+    #[message]
+    fn hike_often(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.remind("hike", casty::durable::When::every(std::time::Duration::from_secs(2)), Hike);
+    }
+
     /// The same as a `#[flow]`.
     #[flow]
     async fn hike(flow: &mut casty::durable::Run<'_, Self>) -> Result<(), ()> {
@@ -124,6 +129,21 @@ fn a_node_with_a_monitor_counts_stuck_work() {
         })
         .await;
     });
+}
+
+#[tokio::test]
+async fn each_skipped_firing_is_counted() {
+    let recorder = DebuggingRecorder::new();
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let cluster = casty::testkit::TestCluster::start().await;
+    cluster.entities::<Silent>("silent").await.entity("stuck").hike_often().await.unwrap();
+
+    // The first of ten firings starts a run that never finishes.
+    let _ = cluster.try_advance(std::time::Duration::from_secs(21)).await;
+
+    let mut values = Values::default();
+    values.add(&recorder.snapshotter());
+    assert_eq!(values.get(&format!("casty_flow_skipped_firings_total silent {}::Hike", module_path!())), Some(9.0));
 }
 
 #[tokio::test]

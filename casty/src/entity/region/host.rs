@@ -18,7 +18,7 @@ use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
 use crate::ledger::{GroupView, NoTable};
-use crate::ledger::{Rows, RunEvent};
+use crate::ledger::{Rows, RunEvent, Skipped};
 use crate::raft::Group;
 use crate::state::{maps_in, narrow};
 
@@ -190,6 +190,10 @@ impl GroupView for CellHost {
 
     fn count_run(&self, flow: &'static str, event: RunEvent) {
         self.meters.count_run(flow, event);
+    }
+
+    fn count_skipped(&self, id: &EntityId, skipped: &Skipped) {
+        self.meters.skipped(id, skipped);
     }
 
     fn entity_type(&self) -> u32 {

@@ -298,6 +298,9 @@ impl Ledger {
 
     /// Counts the runs that the next record begins and ends.
     pub(super) fn count_runs(&self, own: &super::Own) {
+        if let Some(skipped) = &own.skipped {
+            self.group.count_skipped(self.id(), skipped);
+        }
         for (flow, event) in &own.events {
             self.group.count_run(flow, *event);
         }

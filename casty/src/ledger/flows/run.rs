@@ -321,10 +321,17 @@ impl RunRow {
     pub(crate) fn of(content: &[u8]) -> Result<Option<Self>, DecodeError> {
         let Some((&(RUNNING | WATCHED), body)) = content.split_first() else { return Ok(None) };
         let (run, length) = decode_prefix(body)?;
-        let form = match &body[length..] {
-            [] => Form::Released,
-            rest => decode(rest)?,
-        };
+        let rest = &body[length..];
+        if rest.is_empty() {
+            return Ok(Some(run));
+        }
+
+        let (mut form, length) = decode_prefix(rest)?;
+        match (&mut form, &rest[length..]) {
+            (Form::Run(course), starter @ [_, ..]) => course.starter = Some(decode(starter)?),
+            // This fails if any bytes are left.
+            (_, rest) => decode(rest)?,
+        }
         Ok(Some(Self { form, ..run }))
     }
 
@@ -342,6 +349,9 @@ impl RunRow {
         let _ = encode_into(self, &mut out);
         if self.form != Form::Released {
             let _ = encode_into(&self.form, &mut out);
+        }
+        if let Some(starter) = self.starter() {
+            let _ = encode_into(&starter, &mut out);
         }
         out.into()
     }

@@ -30,11 +30,19 @@ const REMINDER_NAME_BYTES_MAX: usize = 128;
 /// The largest message of a reminder, in bytes.
 const REMINDER_BYTES_MAX: usize = 64 << 10;
 
+/// Firings of a periodic reminder that have started no run, because an earlier run had not finished.
+pub(crate) struct Skipped {
+    /// The wire name of the flow.
+    pub(crate) flow: &'static str,
+    pub(crate) reminder: String,
+    pub(crate) firings: u64,
+}
+
 /// The firing whose handler runs.
 pub(super) struct Firing {
     pub(super) id: InvocationId,
     pub(super) seed: Seed,
-    name: String,
+    pub(super) name: String,
     number: Number,
     /// The content of its row, without the seed.
     reminder: StoredReminder,
@@ -44,8 +52,15 @@ pub(super) struct Firing {
     is_result: bool,
 }
 
+impl Firing {
+    /// Returns whether its reminder is periodic, and has the message with this wire name.
+    pub(super) fn is_schedule_of(&self, wire_name: &str) -> bool {
+        self.reminder.when.repeats() && self.reminder.action.message().is_some_and(|message| message.name == wire_name)
+    }
+}
+
 impl Ledger {
-    fn firing(&self) -> Option<&Firing> {
+    pub(super) fn firing(&self) -> Option<&Firing> {
         if let Some(Trigger::Firing(firing)) = self.trigger() { Some(firing) } else { None }
     }
 
@@ -327,9 +342,9 @@ impl Ledger {
                 let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
                 return self.begin_released(guard, run, message, row.failures);
             }
-            // Otherwise the runs of a slow flow would pile up.
-            if reminder.when.repeats() && self.has_runs(flow.family)? {
-                return Ok(Verdict::act(closing, Effect::Nothing));
+            if reminder.when.repeats() && self.skips(name, flow.family, &message)? {
+                let skipped = Skipped { flow: flow.name, reminder: name.clone(), firings: 1 };
+                return Ok(Verdict::act(closing, Effect::Skip(skipped)));
             }
         }
 

@@ -72,6 +72,18 @@ impl When {
         }
     }
 
+    /// Returns how many regular times lie after the `planned` one, up to `now`.
+    pub(crate) fn times_since(&self, planned: u64, now: u64) -> u64 {
+        /// The times of a cron pattern are found one by one, so their count ends here.
+        const COUNTED_TIMES: usize = 1_000;
+
+        if let Times::Every(period) = self.0 {
+            return now.saturating_sub(planned).checked_div(period).unwrap_or(0);
+        }
+        let times = std::iter::successors(Some(planned), |time| self.next(*time, *time).ok()?);
+        times.skip(1).take(COUNTED_TIMES).take_while(|time| *time <= now).count() as u64
+    }
+
     /// Returns the first regular time after both the `planned` one and `now`, if there is one.
     pub(crate) fn next(&self, planned: u64, now: u64) -> Result<Option<u64>, Refusal> {
         match &self.0 {

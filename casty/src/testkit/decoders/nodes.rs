@@ -323,6 +323,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Steer(Steer::Cancel { name: name.clone(), began: 1 << 40, is_forced: true }))),
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
+        [&[17], &*samples::scheduled(run_row()).pack()].concat(),
         [&[17], &*samples::fanning(run_row()).pack()].concat(),
         encoded(&(13_u8, message.clone().into_child().awaited_by(&caller))),
         encoded(&(13_u8, StoredMessage::cancelling(&step.clone().of_item(7)))),

@@ -10,6 +10,7 @@ mod loops;
 mod operators;
 mod outcomes;
 mod pauses;
+mod schedules;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -11,7 +11,7 @@ use crate::base::Level;
 use crate::ledger::guard::Effect;
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Action, Ledger, Operation, Refusal, ReminderGuard, Space, StoredMessage, StoredReminder};
-use crate::ledger::{Verdict, When, unpack};
+use crate::ledger::{Skipped, Verdict, When, unpack};
 
 impl Ledger {
     /// Fails unless the entity may store flows.
@@ -89,6 +89,16 @@ impl Ledger {
         draft.drop_closing_row();
         draft.own.end = Some(event);
         self.follow_run(name, next);
+    }
+
+    /// Notes how many firings of its periodic reminder the run that ends has outlasted.
+    fn note_outlasted(&mut self, firings: u64) {
+        if firings > 0
+            && let Some(firing) = self.flow_firing()
+            && let Some(flow) = firing.flow
+        {
+            self.draft().own.skipped = Some(Skipped { flow: flow.name, reminder: firing.name.clone(), firings });
+        }
     }
 
     /// Sets or removes the reminder of a run that has ended.

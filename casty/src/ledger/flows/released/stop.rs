@@ -232,6 +232,7 @@ impl Replay {
         let when = row.reminder.when;
         let next = match row.next {
             None if row.stop.is_none() => {
+                ledger.note_outlasted(when.times_since(row.began, millis(self.now)));
                 let planned = when.next(row.began, millis(self.now))?;
                 planned.map(|planned| StoredReminder { planned, when, action: Action::Handle(message) })
             }

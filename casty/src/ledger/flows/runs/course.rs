@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::rate::Pause;
+use super::schedule::Starter;
 use super::{At, Cancel, CancelCause, Fan, GaveUp, Note, Order, Retry, RunKey};
 use crate::base::Level;
 use crate::base::line;
@@ -51,6 +52,9 @@ pub(crate) struct Course {
     pub(crate) was_bound: bool,
     /// Whether the open step follows an `added`.
     pub(crate) is_added: bool,
+    /// From level 4 on, it ends the row.
+    #[serde(skip)]
+    pub(crate) starter: Option<Starter>,
 }
 
 /// How a call or an attempt is taken back.

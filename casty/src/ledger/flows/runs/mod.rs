@@ -20,6 +20,7 @@ mod rate;
 mod retry;
 #[cfg(feature = "sim")]
 pub(crate) mod samples;
+mod schedule;
 #[cfg(test)]
 mod tests;
 

@@ -88,7 +88,8 @@ impl Ledger {
         let RunRules { keep, deadline, has_then, .. } = rules;
         let parent = self.adopt(key);
         let is_child = parent.is_some();
-        run.form = Form::Run(Box::new(Course { key, has_then, keep, deadline, parent, ..Course::default() }));
+        let starter = self.starter_of(message);
+        run.form = Form::Run(Box::new(Course { key, has_then, keep, deadline, parent, starter, ..Course::default() }));
         if queue.queued == 0 && queue.has_turn(self.turns_of(flow.family)) {
             queue.passed = key;
             self.open_run(&mut queue, run, true, now);
@@ -99,6 +100,7 @@ impl Ledger {
             let page = run.take_page(&name);
             self.draft().own.operations.extend(page);
             self.push(Operation::put(Space::Queued, &name, 0, run.pack()));
+            self.link_schedule(key, &run);
             // A deploy may have raised `at_once`.
             self.give_turns(&mut queue, 0, now)?;
         }
@@ -111,7 +113,7 @@ impl Ledger {
     }
 
     /// Returns whether the flow with this [tag](RunKey::flow) has a queued or an open run.
-    pub(in crate::ledger) fn has_runs(&self, flow: u32) -> Result<bool, Refusal> {
+    pub(super) fn has_runs(&self, flow: u32) -> Result<bool, Refusal> {
         Ok(self.queue(flow)?.open > 0)
     }
 
@@ -223,6 +225,7 @@ impl Ledger {
         queue.queued = queue.queued.saturating_sub(1);
         queue.children = queue.children.saturating_sub(run.course().is_some_and(|it| it.parent.is_some()).into());
         queue.bytes = queue.bytes.saturating_sub(run.bytes);
+        self.unlink_schedule(&run);
         // A scan reads the spaces in the order in which a run passes them. It misses no run if the new row comes first.
         self.open_run(queue, run, has_turn, now);
         self.push(Operation::set(Space::Queued, key.name().into(), None));

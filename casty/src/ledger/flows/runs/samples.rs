@@ -4,6 +4,7 @@ use super::course::Ending;
 use super::fan::Fan;
 use super::queue::Queue;
 use super::rate::Pause;
+use super::schedule::Starter;
 use super::{Cancel, CancelCause, Course, History, RunKey, StepEnd, Undo};
 use crate::codec::{decode, encode};
 use crate::ledger::flows::{Caller, Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
@@ -51,6 +52,12 @@ pub(crate) fn fanning(released: RunRow) -> RunRow {
     // This answer is well formed.
     let _ = run.take_item(1, &failed(), 1 << 40);
     run
+}
+
+/// Turns a run into one that a reminder has started.
+pub(crate) fn scheduled(released: RunRow) -> RunRow {
+    let course = Course { key: KEY, starter: Some(Starter::Reminder(300)), ..Course::default() };
+    RunRow { form: Form::Run(Box::new(course)), ..released }
 }
 
 pub(crate) fn failed() -> StoredMessage {
