@@ -127,6 +127,8 @@ def back_up_and_restore(stage: Stage) -> None:
     stage.follow("Back up")
     stage.call("ann/deposit", {"cents": 1})
     stage.follow("Restore")
+    stage.expect_failure("casty status", "casty resume account")
+    stage.follow("Reconcile and resume")
     stage.expect_balance("ann", 100, "node-3")
 
 
@@ -153,6 +155,7 @@ def lose_all_nodes_but_a_folder(stage: Stage) -> None:
     stage.kill("node-1")
     stage.follow("C: Build a new cluster from the remaining folders")
     stage.follow("Restore", 4, 5, 6, page="back-up-and-restore")
+    stage.follow("Reconcile and resume", page="back-up-and-restore")
     stage.expect_balance("ann", 100, "node-3")
 
 
@@ -364,13 +367,17 @@ def lose_all_machines(stage: Stage) -> None:
             (stage.folder / machine / "etc/shop" / file).write_text(secret)
     recover = "casty recover --into /var/lib/shop --keys-file /etc/shop/archive.keys --at latest /mnt/archive/shop"
     stage.expect_failure(f"ssh node-1 {recover}", "cannot decrypt")
-    stage.follow("After the loss of all machines")
+    stage.follow("After the loss of all machines", 1, 2, 3, 4, 5, 6, 7)
+    stage.follow("Reconcile and resume", page="back-up-and-restore")
+    stage.follow("After the loss of all machines", 8)
     stage.expect_balance("ann", 70, "node-2")
     stage.expect_balance("bob", 80, "node-3")
 
     stage.call("cy/deposit", {"cents": 1})
     stage.follow("Go back to an earlier time")
-    stage.follow("After the loss of all machines", 5, 6)
+    stage.follow("After the loss of all machines", 5, 6, 7)
+    stage.follow("Reconcile and resume", page="back-up-and-restore")
+    stage.follow("After the loss of all machines", 8)
     stage.expect_balance("ann", 100, "node-2")
     stage.expect_balance("bob", 50, "node-3")
     wait_until("the old timeline can be dropped", lambda: time.monotonic() > droppable)

@@ -97,6 +97,16 @@ fn a_restore_can_be_repeated_with_a_point_a_time_and_latest() {
 }
 
 #[test]
+fn a_restore_warns_unless_it_is_paused() {
+    let folder = Folder::new();
+    write_archive(&folder, None);
+    let ran = run(&folder, "recover --into running --at latest archive");
+    assert!(ran.code == 0 && ran.err.contains("`--paused`") && !ran.out.contains("is paused"), "{ran:?}");
+    let ran = run(&folder, "recover --into paused --paused --at latest archive");
+    assert!(ran.code == 0 && !ran.err.contains("warning") && ran.out.contains("is paused"), "{ran:?}");
+}
+
+#[test]
 fn the_operator_chooses_between_two_timelines() {
     let folder = Folder::new();
     let points = write_archive(&folder, None);

@@ -44,6 +44,7 @@ follow() {
     for block in "${found[@]}"; do
         # The runbooks call their entity type `account`. A loop that ends early must fail.
         text="$(sed "1d; s/<backup>/$backup/g; s/entities account/entities customer/; s/|| break$/|| exit/" <<<"$block")"
+        text="${text//casty resume account/echo customer email order show theatre | xargs -n 1 casty resume}"
         echo "$1\$ $text"
         if [[ $block == diff* ]]; then
             apply_diff "$text" || return

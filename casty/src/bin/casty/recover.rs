@@ -39,6 +39,9 @@ pub(crate) struct Options {
     /// The `node_id` of the new cluster's first node, so that all nodes can have new names
     #[arg(long, value_name = "NAME", conflicts_with = "running")]
     node: Option<String>,
+    /// Pause all reminders, posts and flows until `casty resume`, so that you can reconcile them with other systems
+    #[arg(long, conflicts_with = "running")]
+    paused: bool,
     /// The address of a node of the running cluster that has kept its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
@@ -112,6 +115,9 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
     if let Some(node) = &options.node {
         recover = recover.node_id(node.as_str());
     }
+    if options.paused {
+        recover = recover.paused();
+    }
     let recovered = runtime()?.block_on(recover.into_future()).map_err(|error| match error {
         RecoverError::Store(StoreError::Missing { .. }) => {
             format!("{error}\nan archive needs `--at TIME` or `--at latest`")
@@ -127,6 +133,12 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
     say("set `join_only` on all nodes, so that the empty ones found no second cluster");
     if options.name.is_some() {
         say("let its nodes hold their reminders, so that they do not repeat the work of the original");
+    }
+    if !options.paused {
+        note(
+            "warning: this cluster repeats lost work as soon as it starts, and idempotency keys cannot prevent every \
+             double or missed payment; to reconcile first, restore into an empty folder with `--paused`",
+        );
     }
     if let Some(((archive, _), point)) = archive.zip(recovered.point) {
         if options.name.is_some() {

@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::recovery::RecoverError;
 use crate::base::{BoxError, CollectTree, GroupId, NodeId, label};
+use crate::entity::controls::Controls;
 use crate::entity::table::{Replay, RowInfo};
-use crate::entity::{Acknowledge, EntityTypes};
-use crate::node::cluster::meta::{Meta, Topology};
+use crate::node::cluster::meta::Meta;
 use crate::node::record::NodeRecord;
 use crate::node::services::backup::ClusterBackup;
 use crate::raft::Machine;
@@ -140,7 +139,9 @@ pub(crate) struct Known {
     nodes: Vec<NodeId>,
     data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
-    types: BTreeMap<u32, (String, String)>,
+    pub(super) types: BTreeMap<u32, (String, String)>,
+    pub(super) level: u16,
+    pub(super) controls: Controls,
 }
 
 /// Opens the tables of a backup of the cluster in which the entities of a type are. Fails unless they have this actor.
@@ -150,6 +151,8 @@ pub(crate) fn tables_of_backup(
     entity_type: &str,
     actor: &str,
 ) -> Result<Vec<crate::entity::table::SharedState>, BoxError> {
+    use std::sync::Arc;
+
     use crate::entity::table::{GroupState, SharedState};
 
     let manifest = ClusterBackup::read(folder)?;
@@ -185,8 +188,7 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
     let Some((_, charter)) = salvage.record()?.map(|record| NodeRecord::parse(&record)).transpose()?.flatten() else {
         return Ok(Known::default());
     };
-    let entity_types = EntityTypes::new(Acknowledge::Quorum);
-    let mut meta = Meta::new(Topology::founded(&charter), entity_types, Arc::default(), Arc::default());
+    let mut meta = Meta::offline(&charter);
     if let Some(snapshot) = &stored.snapshot {
         meta.restore(&snapshot.head, None)?;
     }
@@ -200,6 +202,8 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
         data_groups: charter.groups,
         types: types.collect_tree(),
+        level: meta.topology().level().number,
+        controls: meta.controls().clone(),
     })
 }
 

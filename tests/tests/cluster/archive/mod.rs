@@ -1,6 +1,7 @@
 //! Tests of the archive.
 
 mod faults;
+mod paused;
 #[path = "../../../fixtures/8e07ee94/archive.rs"]
 mod program;
 mod restoring;

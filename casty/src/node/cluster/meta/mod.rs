@@ -24,7 +24,8 @@ use crate::actor::remote::Address;
 use crate::base::{BoxError, LaterEntry, Level, NodeKey, line};
 use crate::codec::{decode, decode_prefix, encode, encode_into};
 use crate::entity::controls::Controls;
-use crate::entity::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
+use crate::entity::{Acknowledge, Declaration, ENTITY_TYPES_MAX, EntityTypes};
+use crate::node::cluster::bootstrap::Charter;
 use crate::raft::{Machine, MachineSnapshot};
 use crate::state::Schemas;
 use crate::storage::StagedRows;
@@ -87,6 +88,11 @@ impl Meta {
         meta
     }
 
+    /// Creates the state at the founding of a cluster, to replay its log without a node.
+    pub(crate) fn offline(charter: &Charter) -> Self {
+        Self::new(Topology::founded(charter), EntityTypes::new(Acknowledge::Quorum), Arc::default(), Arc::default())
+    }
+
     /// Passes the state of the archive to `published`.
     pub(crate) fn with_archive(self, published: Published) -> Self {
         Self { published_archive: published, ..self }
@@ -104,6 +110,10 @@ impl Meta {
 
     pub(crate) fn topology(&self) -> &Topology {
         &self.topology
+    }
+
+    pub(crate) fn controls(&self) -> &Controls {
+        &self.controls
     }
 
     fn decide(&mut self, command: Command) -> Verdict {
@@ -371,9 +381,8 @@ impl Machine for Meta {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::entity::Acknowledge;
     use crate::net::{Member, Role};
-    use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
+    use crate::node::cluster::bootstrap::{Founder, Terms};
     use crate::state::{StateSchema, StateShape};
 
     fn meta() -> Meta {

@@ -14,9 +14,8 @@ use tokio::task::spawn_blocking;
 use super::Scratch;
 use crate::base::{BoxError, GroupId, StableMap};
 use crate::entity::table::{GroupState, SharedState};
-use crate::entity::{Acknowledge, EntityTypes};
 use crate::node::cluster::bootstrap::Charter;
-use crate::node::cluster::meta::{Decisions, Meta, Topology};
+use crate::node::cluster::meta::{Decisions, Meta};
 use crate::node::offline::recovery::Offline;
 use crate::node::record::NodeRecord;
 use crate::node::services::backup::ClusterBackup;
@@ -217,13 +216,7 @@ impl Groups<'_> {
         };
         let log = self.stores.log(group)?;
         let replayed = if group == GroupId::META {
-            let meta = Meta::new(
-                Topology::founded(&self.charter),
-                EntityTypes::new(Acknowledge::Quorum),
-                Arc::default(),
-                Arc::default(),
-            );
-            Replayed::open(&*log, Box::new(meta), None).await?
+            Replayed::open(&*log, Box::new(Meta::offline(&self.charter)), None).await?
         } else {
             let table = SharedState::new(GroupState::new(self.stores.state(group)?));
             let parent = Offline::new(self.stores.clone(), group, table.clone());

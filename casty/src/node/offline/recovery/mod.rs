@@ -1,6 +1,7 @@
 //! Builds a new cluster from the data folders or backups of another one.
 
 mod families;
+mod pauses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,6 +21,7 @@ use super::inspection::Known;
 use super::inspection::{commands_after_snapshot, known};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
 use crate::codec::encode;
+use crate::entity::controls::{Controls, PAUSES_MAX};
 use crate::entity::table::Replay;
 use crate::net::NAME_BYTES_MAX;
 use crate::node::cluster::bootstrap::Charter;
@@ -56,6 +58,8 @@ pub struct RecoveredCluster {
     pub lost_machines: Vec<String>,
     /// The point that was restored, if the state comes [from an archive](Recover::from_archive).
     pub point: Option<Point>,
+    /// The entity types that [`Recover::paused`] has paused, without those that were paused already.
+    pub paused: Vec<String>,
 }
 
 /// The recovered data of a group.
@@ -140,6 +144,24 @@ pub enum RecoverError {
     /// The archive cannot restore the point.
     #[error(transparent)]
     Archive(Box<ArchiveError>),
+    /// The data is from a cluster below level 3, which cannot store the pauses of [`Recover::paused`].
+    #[error(
+        "cannot pause the restored cluster: its data has level {level}, and pauses need level 3; restore it without \
+         `--paused`, and start its nodes with `hold_reminders`"
+    )]
+    TooOldToPause {
+        /// The level of the data.
+        level: u16,
+    },
+    /// The cluster has too many entity types for [`Recover::paused`].
+    #[error(
+        "cannot pause the restored cluster: it needs {pauses} pauses, and the limit is {PAUSES_MAX}; restore it \
+         without `--paused`, and start its nodes with `hold_reminders`"
+    )]
+    TooManyPauses {
+        /// The number of entity types and paused flows.
+        pauses: usize,
+    },
 }
 
 impl From<ArchiveError> for RecoverError {
@@ -187,6 +209,7 @@ pub struct Recover {
     into: PathBuf,
     cluster_name: Option<String>,
     node_id: Option<NodeId>,
+    is_paused: bool,
     // The type was `UnwindSafe` before it had this field, and a panic leaves no archive half changed.
     archive: Option<Arc<AssertUnwindSafe<(Archive, At)>>>,
 }
@@ -199,6 +222,7 @@ impl Recover {
             into: into.as_ref().to_owned(),
             cluster_name: None,
             node_id: None,
+            is_paused: false,
             archive: None,
         }
     }
@@ -233,6 +257,22 @@ impl Recover {
         self.node_id = Some(id.into());
         self
     }
+
+    /// [Pauses](crate::monitor::Monitor::pause) the reminders, posts and flows of every entity type in the new cluster.
+    ///
+    /// A restored cluster repeats the work that was done after its data was saved, and not all of that work keeps its
+    /// idempotency keys. The pause gives you time to compare the runs with the records of other systems, and to cancel
+    /// or repair them. Keep callers away meanwhile, because their handlers still run. The deadlines of runs keep
+    /// counting. Afterwards, [resume](crate::monitor::Monitor::resume) each type in [`RecoveredCluster::paused`].
+    ///
+    /// # Errors
+    ///
+    /// The recovery fails if the data is [too old](RecoverError::TooOldToPause), or has
+    /// [too many types](RecoverError::TooManyPauses).
+    pub fn paused(mut self) -> Self {
+        self.is_paused = true;
+        self
+    }
 }
 
 impl IntoFuture for Recover {
@@ -257,7 +297,7 @@ fn recover_into(mut plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster
         let unpacked = plan.unpack().await?;
         let into = plan.into.clone();
         let gathered = spawn_blocking(move || gather(plan)).await.map_err(io::Error::other)??;
-        let Gathered { identity, last_incarnation, charter, level, placed, seen, mut report } = gathered;
+        let Gathered { identity, last_incarnation, charter, level, placed, seen, controls, mut report } = gathered;
         report.point = unpacked.map(|(point, _scratch)| point);
         let recovery = &mut report.recovery;
         let opened = {
@@ -267,12 +307,20 @@ fn recover_into(mut plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster
         let stores = opened.map_err(io::Error::other)??;
         let (incarnation, charter) = (incarnation_after(last_incarnation), with_new_id(charter));
         let recovered = Command::Recovered { id: identity.node.clone(), incarnation };
-        let recovered = encode(&recovered).map_err(io::Error::other)?;
+        let mut decisions = vec![encode(&recovered).map_err(io::Error::other)?.into()];
+        if let Some(controls) = &controls {
+            decisions.push(encode(&Command::Control(controls.clone().into())).map_err(io::Error::other)?.into());
+        }
+
         let (stores, me) = (Arc::new(stores), NodeKey::new(&identity.node, incarnation));
         for group in recovery.groups.iter().map(|it| it.group).filter(|group| !group.is_data(charter.groups)) {
-            let commands = if group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
+            let commands = if group == GroupId::META { decisions.clone() } else { Vec::new() };
             take_over(&*stores.log(group)?, me, 0, commands).await?;
         }
+        if controls.is_some() {
+            pauses::save_in_snapshot(&*stores.log(GroupId::META)?, &charter).await.map_err(io::Error::other)?;
+        }
+
         let taken =
             families::take_over_all(stores.clone(), me, seen, charter.groups, &placed, &mut recovery.groups).await;
         taken.map_err(io::Error::other)?;
@@ -311,6 +359,8 @@ struct Gathered {
     placed: Vec<GroupId>,
     /// The highest term in the numbers of the handled posts. A post with a number that was used before would count as a repetition.
     seen: u64,
+    /// The controls that pause all entity types, if the caller asked for that.
+    controls: Option<Controls>,
     report: RecoveredCluster,
 }
 
@@ -332,7 +382,7 @@ struct Source {
 }
 
 /// Reads all files, and copies the longest log of each group to the new folder.
-fn gather(Recover { from, into, cluster_name, node_id, .. }: Recover) -> Result<Gathered, RecoverError> {
+fn gather(Recover { from, into, cluster_name, node_id, is_paused, .. }: Recover) -> Result<Gathered, RecoverError> {
     let sources = from.iter().map(|path| Source::open(path)).collect::<Result<Vec<_>, _>>()?;
     let first = sources.first().ok_or(RecoverError::NoMeta)?;
     if let Some(backup) = sources.iter().find(|source| source.backup.is_some() && sources.len() > 1) {
@@ -364,7 +414,14 @@ fn gather(Recover { from, into, cluster_name, node_id, .. }: Recover) -> Result<
         let commands = commands_after_snapshot(&stored);
         seen = Replay::new(&commands).highest_handled_term(head).map_err(io::Error::other)?.max(seen);
     }
-    let Known { placed, machines, .. } = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?;
+    let known = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?;
+    let (controls, paused) = if is_paused {
+        let (controls, paused) = pauses::pause_all(&known)?;
+        (Some(controls), paused)
+    } else {
+        (None, Vec::new())
+    };
+    let Known { placed, machines, .. } = known;
     let mut lost_machines = Vec::new();
     for (name, group) in machines.iter().cloned() {
         // Without a log that names a voter, the machine could never start again.
@@ -381,10 +438,10 @@ fn gather(Recover { from, into, cluster_name, node_id, .. }: Recover) -> Result<
     OfflineFile::gather(&into, &identity, best)?;
     let machines = machines.into_iter().map(|(name, _)| name).collect();
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
-    let report = RecoveredCluster { recovery, machines, lost_machines, point: None };
+    let report = RecoveredCluster { recovery, machines, lost_machines, point: None, paused };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
-    Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, report })
+    Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, controls, report })
 }
 
 /// Finds the file with the longest log of a group.
@@ -458,6 +515,9 @@ impl fmt::Display for RecoveredCluster {
         }
         for name in &self.lost_machines {
             writeln!(f, "the state machine {name:?} is in no file, and starts empty")?;
+        }
+        for name in &self.paused {
+            writeln!(f, "the background work of {name:?} is paused until `casty resume`")?;
         }
         Ok(())
     }
