@@ -22,5 +22,6 @@ pub mod meter;
 pub mod overload;
 pub mod postgres;
 pub mod processes;
+pub mod readers;
 pub mod rows;
 pub mod thorough;

@@ -9,11 +9,13 @@ use super::OfflineFile;
 use super::rows::{self, Generation, RowsView};
 use super::tables;
 use crate::base::{Buckets, GroupId, RangeScan};
+use crate::storage::bucket::owns;
 use crate::storage::{Change, FrozenRows, KeyScan, StagedRows, StateStore};
 
 /// The rows of a group as of its snapshot. They cannot be changed.
 struct OfflineTable {
     file: Arc<OfflineFile>,
+    /// After a split, the generation also has the rows of other groups, so each read keeps to these buckets.
     place: (Generation, Buckets),
 }
 
@@ -33,10 +35,14 @@ impl OfflineTable {
 
 impl StateStore for OfflineTable {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        if !owns(self.place.1, key) {
+            return Ok(None);
+        }
         self.read(|view| rows::get(view, self.place.0, key))
     }
 
     fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        scan.restrict(self.place.1);
         self.read(|view| rows::scan(view, self.place.0, scan, &|_| false))
     }
 

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use casty::admin::RecoverError;
 use casty::archive::ArchiveKey;
 use casty::cluster::NodeConfig;
+use casty::monitor::JsonLines;
+use casty_tests::readers::disagreements;
 
 use super::program::Lend;
 use super::*;
@@ -53,10 +55,30 @@ async fn check_whole(archive: &Archive) {
     assert_eq!(purses.entity("debtor").balance().await, Ok(0));
 }
 
+/// Compares the readers of the last point with its restore. Two splits lie between that point and its base.
+async fn check_readers(path: &Path) {
+    // The restored node writes a timeline of its own.
+    let copy = TempDir::new().unwrap();
+    for file in files_in(path) {
+        let to = copy.path().join(file.strip_prefix(path).unwrap());
+        fs::create_dir_all(to.parent().unwrap()).unwrap();
+        fs::copy(file, to).unwrap();
+    }
+
+    let archive = encrypted(copy.path());
+    let (first, last) = archive.list().await.unwrap()[0].ranges[0];
+    let (node, _folder) = restored(&archive, last).await;
+    purses(&node).await;
+    let found = disagreements(&node, "purse", &JsonLines::of::<Purse>("purse"), first, last).await.unwrap();
+    assert!(found.is_empty(), "{found:#?}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_point_has_maps_runs_deletes_splits_and_state_machines() {
     let folder = TempDir::new().unwrap();
-    let archive = encrypted(std::env::var_os("CASTY_FIXTURE").as_ref().map_or(folder.path(), Path::new));
+    let fixture = std::env::var_os("CASTY_FIXTURE");
+    let path = fixture.as_ref().map_or(folder.path(), Path::new);
+    let archive = encrypted(path);
     let cluster = Cluster::start_with(3, |config| config.archive(archive.clone())).await;
     let purses = cluster.entities::<Purse>("purse").await.remove(0);
     add(cluster.node(0), 1).await;
@@ -75,11 +97,14 @@ async fn a_point_has_maps_runs_deletes_splits_and_state_machines() {
     point(cluster.node(2)).await;
     drop(cluster);
     check_whole(&archive).await;
+    check_readers(path).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_archive_of_level_3_restores() {
-    check_whole(&encrypted(&Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/8e07ee94/archive"))).await;
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/8e07ee94/archive");
+    check_whole(&encrypted(&path)).await;
+    check_readers(&path).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
