@@ -5,6 +5,7 @@ use std::sync::Arc;
 use casty::archive::{Condition, MemoryStore};
 use casty::cluster::Kind;
 use casty::cluster::NodeConfig;
+use casty_tests::log::Log;
 use tokio::time::{Instant, sleep};
 
 use super::*;
@@ -242,6 +243,57 @@ async fn an_orderly_stop_makes_a_last_point_unless_the_store_hangs() {
         store.set(Condition::Works);
         assert_eq!(archive.written("purse", before.into(), At::Latest).await.unwrap().entities.len(), entities);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_that_stops_at_once_makes_a_point() {
+    for size in [1, 3] {
+        let store = Arc::<MemoryStore>::default();
+        store.set(Condition::Slow(Duration::from_millis(50)));
+        let archive = store.archive(1 << 30);
+        let cluster = Cluster::start_paused_with_defaults(size, |config| config.archive(archive.clone())).await;
+        join_all(cluster.live().map(|(_, node)| node.shutdown())).await;
+        store.set(Condition::Works);
+        verify(&archive).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_without_any_point_is_logged() {
+    for condition in [Condition::Hangs, Condition::Fails] {
+        let log = Log::default();
+        let _recording = log.record();
+        let store = Arc::<MemoryStore>::default();
+        store.set(condition);
+        let cluster = Cluster::start_paused(1, |config| config.archive(store.archive(1 << 30))).await;
+        cluster.node(0).shutdown().await;
+        assert_eq!(log.lines_with("stops before the archive has a point").len(), 1, "{condition:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_requested_point_does_not_wait_out_the_rest_after_a_failed_cut() {
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30).every(60 * MINUTE);
+    let settings = |config: NodeConfig| config.archive(archive.clone()).election_timeout(Duration::from_secs(1));
+    let cluster = Cluster::start_paused(3, settings).await;
+    sleep(2 * MINUTE).await;
+    let archiver = cluster.leader_of(GroupId::META, 0).await;
+    let late = cluster.other_than(&[archiver]);
+
+    // A slow survey gives the cut a limit of more than a second, which the late leader then misses.
+    cluster.hold(late, archiver, Kind::BACKUP);
+    let network = async {
+        sleep(Duration::from_millis(300)).await;
+        cluster.network.heal();
+        cluster.hold(archiver, late, Kind::BACKUP);
+        sleep(Duration::from_secs(3)).await;
+        cluster.network.heal();
+    };
+    tokio::join!(point(cluster.node(archiver)), network);
+
+    cluster.hold(late, archiver, Kind::BACKUP);
+    let error = handle(cluster.node(archiver)).point().await.unwrap_err().to_string();
+    assert!(error.contains("leader") && !error.contains("store"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -118,6 +118,7 @@ impl Archiving {
         meta.confirm(leader).await.map_err(|_| Fault::Replaced)?;
         let writer =
             Writer { node: self.clone(), settings: settings.clone(), objects: settings.open()?, place: self.place() };
+        self.set_awaits_leaders(false);
         let (sender, orders) = mpsc::channel(ARCHIVE_ORDERS_MAX);
         *self.orders.lock() = Some(sender);
         Archiver::new(writer).await?.run(orders).await
@@ -163,10 +164,17 @@ impl Archiver {
         &mut self.schedules[job as usize]
     }
 
+    fn point_due(&mut self) -> Instant {
+        // The full rest after a slow cut can be longer than an order waits.
+        let is_ordered = self.schedule(Job::Point).waiting.has_any();
+        let rested = if is_ordered { self.cutter.urgent_from } else { self.cutter.rests_until };
+        self.schedule(Job::Point).due.max(rested)
+    }
+
     /// Runs until the meta group refuses a change, or gives no answer.
     async fn run(mut self, mut orders: mpsc::Receiver<(Order, Reply)>) -> Result<Infallible, Fault> {
         loop {
-            let point_due = self.schedule(Job::Point).due.max(self.cutter.rests_until);
+            let point_due = self.point_due();
             let review_due = self.schedule(Job::Review).due;
             let may_review =
                 self.progress.is_some() && self.broken.is_none() && self.review.is_none() && self.deletion.is_none();
@@ -266,6 +274,7 @@ impl Archiver {
     }
 
     async fn try_point(&mut self) -> Result<(), Fault> {
+        self.writer.node.set_awaits_leaders(false);
         if let (Some(progress), None) = (&self.progress, self.broken) {
             self.broken = self.writer.read_back(progress.last).await?;
         }
@@ -302,7 +311,7 @@ impl Archiver {
         let listed = Catalog::read(objects, &place.folder).await?.timeline(place.timeline).map_or(0, Timeline::highest);
         let previous = self.progress.as_ref().map(|progress| progress.last.id);
         let number = listed.max(previous.map_or(0, |id| id.number)) + 1;
-        sleep_until(self.cutter.rests_until).await;
+        sleep_until(self.cutter.urgent_from).await;
         let moment = self.cutter.cut(&self.writer).await?;
         let last = moment.write_gap(&self.writer, number, previous.map_or(0, |id| id.token)).await?;
         let Moment { positions, time_ms, .. } = moment;

@@ -56,6 +56,7 @@ impl Writer {
         number: u64,
         left_out: &BTreeSet<GroupId>,
     ) -> Result<NewBase, Fault> {
+        self.node.set_awaits_leaders(true);
         let round = Round::begin(&self.node.backups, left_out).await?;
         let frozen = round.ask_all(|groups| Step::Freeze(groups.to_vec()), PART_WAIT_MAX).await?;
         let (positions, _) = positions_in(frozen, &round)?;

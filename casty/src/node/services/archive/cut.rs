@@ -21,11 +21,19 @@ const HOLD: Duration = Duration::from_millis(50);
 /// From this many failed cuts in a row on, the time doubles.
 const PATIENT_AFTER: u32 = 5;
 
+/// Before an urgent cut, the gates stay open for this many times as long as they were closed.
+const URGENT_REST: u32 = 9;
+
+/// The longest rest before an urgent cut. An order waits three times as long.
+const URGENT_REST_MAX: Duration = Duration::from_secs(10);
+
 pub(super) struct Cutter {
     /// The state machines that no program had started at the last cut.
     pub(super) left_out: BTreeSet<GroupId>,
-    /// No gate may close before this time, so that the gates are open for more than 98 % of any time.
+    /// No scheduled cut begins before this time, so that the gates are open for more than 98 % of the time.
     pub(super) rests_until: Instant,
+    /// The end of the shorter rest before a cut that an order or a gap needs.
+    pub(super) urgent_from: Instant,
     failures: u32,
 }
 
@@ -37,16 +45,17 @@ pub(super) struct Moment {
 
 impl Cutter {
     pub(super) fn new() -> Self {
-        Self { left_out: BTreeSet::new(), rests_until: Instant::now(), failures: 0 }
+        Self { left_out: BTreeSet::new(), rests_until: Instant::now(), urgent_from: Instant::now(), failures: 0 }
     }
 
     pub(super) async fn cut(&mut self, Writer { node, settings, .. }: &Writer) -> Result<Moment, Fault> {
+        node.set_awaits_leaders(true);
         let round = Round::begin(&node.backups, &self.left_out).await?;
         self.left_out.clone_from(&round.survey.left_out);
         let limit = self.limit(round.survey.round_trip).min(node.core.host().settings().election_max);
         let begun = Instant::now();
         // After a failure, nobody knows how long the gates were closed.
-        self.rests_until = begun + limit * settings.pace.rest;
+        self.rest(begun, limit, settings.pace.rest);
         self.failures += 1;
         let close =
             |groups: &[GroupId]| Step::Close { groups: groups.to_vec(), limit_micros: limit.as_micros() as u64 };
@@ -54,14 +63,20 @@ impl Cutter {
         let time_ms = node.now_ms();
         let (positions, held) = positions_in(round.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?, &round)?;
         // A process that was paused reports more than the limit, and has not served anything meanwhile anyway.
-        self.rests_until = begun + held.min(limit) * settings.pace.rest;
+        self.rest(begun, held.min(limit), settings.pace.rest);
         self.failures = 0;
         // Only the leader of the meta group is sure to have applied the decisions up to the cut.
         let leads_meta =
             round.survey.leaders.get(&node.core.me()).is_some_and(|groups| groups.contains(&GroupId::META));
         let topology = node.core.topology().filter(|_| leads_meta).ok_or(Fault::Replaced)?;
         round.check_groups(&topology)?;
+        node.set_awaits_leaders(false);
         Ok(Moment { round, positions, time_ms })
+    }
+
+    fn rest(&mut self, begun: Instant, held: Duration, factor: u32) {
+        self.rests_until = begun + held * factor;
+        self.urgent_from = self.rests_until.min(begun + held + (held * URGENT_REST).min(URGENT_REST_MAX));
     }
 
     fn limit(&self, round_trip: Duration) -> Duration {

@@ -19,6 +19,7 @@ mod upload;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -60,6 +61,8 @@ pub(crate) struct Archiving {
     /// The queue of the archiver, if this node is or was one.
     orders: Mutex<Option<mpsc::Sender<(Order, Reply)>>>,
     troubles: Mutex<Troubles>,
+    /// Whether the archiver is in a cut, or rests after a failed one. An order that times out names this cause.
+    awaits_leaders: AtomicBool,
     data_dir: Option<PathBuf>,
     /// Locked while a point is unpacked for an operator.
     unpacking: Arc<tokio::sync::Mutex<()>>,
@@ -83,6 +86,7 @@ impl Archiving {
             progressed: Mutex::new(Instant::now()),
             orders: Mutex::default(),
             troubles: Mutex::default(),
+            awaits_leaders: AtomicBool::new(false),
             data_dir: config.data_dir.clone(),
             unpacking: Arc::default(),
         };
@@ -145,8 +149,21 @@ impl Archiving {
 
     /// Makes a last point. The whole cluster may be stopping, or the other replicas may have begun with a later snapshot.
     pub(crate) async fn before_stop(&self) {
-        if self.state().is_some() && timeout(LAST_POINT_WAIT, self.catch_up()).await.is_err() {
+        // A new or restored cluster has no state before its first point, and a new one still has to reach its level.
+        let may_begin = self.settings.is_some()
+            && self.admission.charter().is_some()
+            && self.core.links().levels().max >= Level::ARCHIVE;
+        if self.core.readiness().stops() || (self.state().is_none() && !may_begin) {
+            return;
+        }
+
+        if let Ok(Ok(_)) = timeout(LAST_POINT_WAIT, self.order(Order::Point)).await {
+            return;
+        }
+        if self.state().is_some_and(|state| state.progress.restorable.is_some()) {
             tracing::info!("this node stops before the archive has its last writes");
+        } else {
+            tracing::warn!("this node stops before the archive has a point that restores this cluster");
         }
     }
 

@@ -1,6 +1,7 @@
 //! Asks the archiver to do a job now, from any node.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -134,11 +135,19 @@ impl Archiving {
         match timeout(order.patience(), result).await {
             Ok(result) => result.ok(),
             Err(_) => {
-                let cause =
-                    self.troubles().cause().unwrap_or("it waits for its store or for a base; try again").to_owned();
+                let awaited = if self.awaits_leaders.load(Ordering::Relaxed) {
+                    "a group has no leader that answers in time; see `casty status`, and try again"
+                } else {
+                    "it waits for its store or for a base; try again"
+                };
+                let cause = self.troubles().cause().unwrap_or(awaited).to_owned();
                 Some(Err(format!("the archive has not got there within {:?}: {cause}", order.patience())))
             }
         }
+    }
+
+    pub(super) fn set_awaits_leaders(&self, awaits: bool) {
+        self.awaits_leaders.store(awaits, Ordering::Relaxed);
     }
 
     pub(super) fn lacks_setting(&self) -> String {
