@@ -20,6 +20,7 @@ pub mod load;
 pub mod log;
 pub mod meter;
 pub mod overload;
+pub mod payments;
 pub mod postgres;
 pub mod processes;
 pub mod readers;

@@ -5,6 +5,9 @@
 //!
 //! Among the faults, programs with other maps, indexes and flows are rolled out and back. The last one is rolled out after the faults.
 //!
+//! Each cluster has an archive and a mirror, and its flows make [payments](crate::payments). A round ends with a
+//! restore, which repeats some of them.
+//!
 //! A node may be killed, or leave, if each group keeps a majority of its replicas. A node that lost its replicas counts as
 //! lost until the other nodes report that all replicas are rebuilt. Nodes that keep their state on disks lose nothing when
 //! they are killed, so any number of them may be killed, also all at once.
@@ -14,6 +17,7 @@ mod evidence;
 mod fault;
 mod options;
 mod report;
+mod restore;
 mod round;
 mod sight;
 mod windows;

@@ -5,6 +5,8 @@ use std::fmt;
 
 use serde::Serialize;
 
+use crate::payments::Audit;
+
 /// The report of a run. Times are in milliseconds.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
@@ -43,7 +45,9 @@ pub struct RoundReport {
     pub rollouts: usize,
     /// The number of transfers that flows have made or undone.
     pub transfers: usize,
-    /// The number of data groups at the end.
+    /// What the provider has paid, before and after the restore.
+    pub payments: Audit,
+    /// The number of data groups after the faults.
     pub groups: usize,
     /// The longest time without an answered write while a majority of the replicas ran and was connected, by object.
     pub unavailable_ms: BTreeMap<String, u64>,
@@ -91,6 +95,7 @@ impl fmt::Display for RoundReport {
         write!(f, ", recovered within {}, replicas rebuilt within {}", Ms(self.recovery_ms), Ms(self.whole_ms))?;
         write!(f, ", {} left, {} replaced, {} groups", self.leaves, self.replaced, self.groups)?;
         write!(f, ", {} rollouts, {} transfers by flows", self.rollouts, self.transfers)?;
+        write!(f, ", {}", self.payments)?;
         if *late_asks > 0 {
             write!(f, ", {late_asks} asks late by up to {latest_ask_ms} ms")?;
         }
@@ -118,7 +123,9 @@ impl fmt::Display for Report {
         let (leaves, replaced) = (sum(|round| round.leaves), sum(|round| round.replaced));
         write!(f, ", longest recovery {}, replicas rebuilt within {}", Ms(recovery), Ms(whole))?;
         write!(f, "; {leaves} nodes left, {replaced} took the places of others")?;
-        write!(f, "; {} rollouts, {} transfers by flows", sum(|round| round.rollouts), sum(|round| round.transfers))
+        write!(f, "; {} rollouts, {} transfers by flows", sum(|round| round.rollouts), sum(|round| round.transfers))?;
+        let unsolvable = sum(|round| round.payments.unsolvable.values().sum());
+        write!(f, "; {} payments, {unsolvable} more in unsolvable histories", sum(|round| round.payments.owed))
     }
 }
 

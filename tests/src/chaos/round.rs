@@ -16,9 +16,10 @@ use super::evidence::{gather, keep};
 use super::fault::Fault;
 use super::options::Wires;
 use super::report::RoundReport;
+use super::restore::restore_and_check;
 use super::sight::find_recovered;
 use super::windows::Windows;
-use crate::processes::node::{Answer, Order};
+use crate::processes::node::{Answer, Order, PaymentOrder};
 use crate::processes::{HarnessError, Network, Process, Processes, Quality, Setup, skipped, unavailable};
 
 /// The time within which a cluster must answer requests again after the faults have ended.
@@ -76,6 +77,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     setup.replicas = (setup.founders - 1 + setup.founders % 2).min(REPLICAS_MAX);
     setup.remove_after = REMOVE_AFTER;
     setup.rollout = Some(0);
+    setup.payments = true;
     let network = network(wires, setup.founders + plan.spares)?;
     let mut report = RoundReport { seed: plan.seed, wires: describe(&network).to_owned(), ..RoundReport::default() };
     let mut round = Round::begin(network, setup, plan).await?;
@@ -116,6 +118,8 @@ struct Round {
     /// The number of the program that is being rolled out.
     program: usize,
     rollouts: usize,
+    /// The number of purchases that were sent.
+    purchases: u32,
     /// The descriptions of all faults and repairs.
     done: Vec<String>,
     /// For each kill of a node in a healthy cluster: the time of the kill, and the time of the next fault.
@@ -144,6 +148,7 @@ impl Round {
             replaced: 0,
             program: 0,
             rollouts: 0,
+            purchases: 0,
             done: Vec::new(),
             kills: Vec::new(),
             faults: Default::default(),
@@ -159,7 +164,9 @@ impl Round {
         self.whole = self.become_whole(self.faults.1).await?;
         self.write_all().await?;
         self.deploy_last_program(report).await?;
-        self.finish(report).await
+        let notes = self.finish(report).await?;
+        restore_and_check(&mut self.processes, self.purchases, report).await?;
+        Ok(notes)
     }
 
     /// Injects random faults and repairs until the time is over. Then ends all faults.
@@ -181,6 +188,7 @@ impl Round {
             if self.program < MapsAndFlows::LAST_PROGRAM && self.is_rolled_out() {
                 self.begin_rollout(self.program + 1);
             }
+            self.purchase().await?;
             let is_healthy = self.damage.is_calm() && self.damage.is_whole() && self.damage.all_run();
             let fault = self.damage.next();
             let fails_over = is_healthy && matches!(fault, Fault::Kill(_));
@@ -209,6 +217,15 @@ impl Round {
             self.apply(&restart).await?;
         }
         self.faults.1 = self.processes.clock().now();
+        Ok(())
+    }
+
+    /// Sends a purchase through a node that runs clients, so that the next fault meets its flows.
+    async fn purchase(&mut self) -> Result<(), HarnessError> {
+        let up = self.loaded.iter().copied().filter(|node| self.damage.is_up(*node));
+        let Some(node) = up.cycle().nth(self.purchases as usize) else { return Ok(()) };
+        self.processes.tell(node, Order::Payments(PaymentOrder::Send(self.purchases))).await?;
+        self.purchases += 1;
         Ok(())
     }
 

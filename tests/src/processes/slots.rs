@@ -7,10 +7,12 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use casty::admin::Recover;
+use casty::archive::{Archive, Point};
 use futures_util::future::try_join_all;
 
 use super::folder::Folder;
-use super::node::{Answer, Order, Status, VIOLATIONS};
+use super::node::{ARCHIVE, Answer, Order, Status, VIOLATIONS};
 use super::{Clock, Disk, HarnessError, Network, Process, sweep};
 use crate::processes::process::end_of;
 
@@ -41,6 +43,8 @@ pub struct Setup {
     pub unsynced: bool,
     /// The number of the program of maps, indexes and flows, if the nodes run these.
     pub rollout: Option<usize>,
+    /// Whether the nodes make payments, and have an archive and a mirror.
+    pub payments: bool,
 }
 
 /// The nodes of a run, numbered from 0. Their processes, network and files are removed when this value is dropped. If a test
@@ -55,6 +59,7 @@ pub struct Processes {
     folder: Folder,
     setup: Setup,
     clock: Clock,
+    is_restored: bool,
 }
 
 /// A node: its process, if it runs, and the number of its last incarnation.
@@ -79,6 +84,7 @@ impl Setup {
             durable: false,
             unsynced: false,
             rollout: None,
+            payments: false,
         }
     }
 }
@@ -98,7 +104,19 @@ impl Processes {
     pub fn empty(network: Network, setup: Setup) -> Result<Self, HarnessError> {
         sweep();
         let folder = Folder::create(network.run())?;
-        Ok(Self { slots: Vec::new(), network, disks: BTreeMap::new(), folder, setup, clock: Clock::start() })
+        if setup.payments {
+            let path = folder.path().join(ARCHIVE);
+            fs::create_dir(&path).map_err(|source| HarnessError::File { action: "create", path, source })?;
+        }
+        Ok(Self {
+            slots: Vec::new(),
+            network,
+            disks: BTreeMap::new(),
+            folder,
+            setup,
+            clock: Clock::start(),
+            is_restored: false,
+        })
     }
 
     /// Starts a stopped node, without waiting until it is ready. Each start begins a new incarnation.
@@ -132,10 +150,34 @@ impl Processes {
         if let Some(program) = self.setup.rollout {
             command.arg("--rollout").arg(program.to_string());
         }
+        if self.setup.payments {
+            command.arg("--outside").arg(self.folder.path());
+        }
+        if self.is_restored {
+            command.arg("--join-only");
+        }
         command.arg("--history").arg(self.folder.path().join(format!("{}.{incarnation}.{HISTORY}", name(node))));
         let process = Process::start(name(node), command, self.log_path(node, incarnation))?;
         self.slots[node] = Slot { process: Some(process), incarnation };
         Ok(())
+    }
+
+    /// Verifies the archive of the stopped cluster, restores a point, and starts the founders on new disks. Returns the
+    /// entity types that the restore has paused.
+    pub async fn restore(&mut self, point: Point) -> Result<Vec<String>, HarnessError> {
+        self.is_restored = true;
+        self.setup.durable = true;
+
+        let refused = |why| HarnessError::Refused { node: "the archive".to_owned(), why };
+        let archive = Archive::new(self.folder().join(ARCHIVE));
+        archive.verify(self.folder()).await.map_err(|error| refused(error.to_string()))?;
+        let recover = Recover::from_archive(archive, point.into(), self.data_dir(0)).node_id(name(0)).paused();
+        let recovered = recover.await.map_err(|error| refused(error.to_string()))?;
+
+        for node in 0..self.setup.founders {
+            self.begin(node)?;
+        }
+        Ok(recovered.paused)
     }
 
     /// Sets the program that nodes run from their next start on.
@@ -230,7 +272,8 @@ impl Processes {
 
     /// Returns the folder in which a durable node keeps its state.
     pub fn data_dir(&self, node: usize) -> PathBuf {
-        self.folder.path().join(format!("{}.disk", name(node)))
+        let extension = if self.is_restored { "restored" } else { "disk" };
+        self.folder.path().join(format!("{}.{extension}", name(node)))
     }
 
     /// Mounts a disk of `bytes` bytes as the data folder of a node. Call this before the node starts.

@@ -18,6 +18,7 @@ async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned()
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(250, 500), "{report}");
     assert!(report.rollouts >= 2 && report.transfers > 0, "{report}");
+    assert!(report.payments.repeated > 0 && report.payments.unsolvable.len() >= 5, "{report}");
     println!("{report}");
 }
 
@@ -31,5 +32,6 @@ async fn every_promise_holds_while_any_number_of_durable_processes_is_killed() {
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(150, 300), "{report}");
     assert!(report.rollouts >= 2 && report.transfers > 0, "{report}");
+    assert!(report.payments.repeated > 0 && report.payments.unsolvable.len() >= 5, "{report}");
     println!("{report}");
 }

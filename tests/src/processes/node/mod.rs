@@ -8,12 +8,15 @@ mod life;
 mod load;
 mod options;
 mod orders;
+mod payments;
 mod probe;
 mod protocol;
 mod words;
 
 pub use life::run;
 pub use options::{Options, Shared};
+pub(super) use payments::ARCHIVE;
+pub use payments::PaymentOrder;
 pub use protocol::{Answer, Numbered, Order, Said, Status};
 
 use std::ffi::OsString;

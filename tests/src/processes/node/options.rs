@@ -7,6 +7,7 @@ use casty::cluster::{ClientConfig, Durability, NodeConfig, Tls};
 use casty::storage::Fsync;
 use clap::{Args, Parser};
 
+use super::payments::Payments;
 use crate::cluster::insecure;
 
 /// The options of the node program.
@@ -46,6 +47,12 @@ pub struct Options {
     /// Also run maps, indexes and flows, with the program that has this number.
     #[arg(long)]
     pub rollout: Option<usize>,
+    /// Also make payments. This folder holds the systems outside the cluster: the provider, the archive and the mirror.
+    #[arg(long)]
+    pub outside: Option<PathBuf>,
+    /// Never bootstrap a cluster.
+    #[arg(long)]
+    pub join_only: bool,
 }
 
 /// The options that are the same for all nodes of a run.
@@ -101,6 +108,11 @@ impl Options {
             Some(folder) => config.data_dir(folder),
             None => config,
         };
+        let config = match &self.outside {
+            Some(folder) => Payments::configure(config, folder),
+            None => config,
+        };
+        let config = if self.join_only { config.join_only() } else { config };
         // A cluster of one node is started without seeds.
         if *nodes > 1 { config.seeds(seeds) } else { config }
     }

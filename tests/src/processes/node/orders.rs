@@ -9,6 +9,7 @@ use tokio::task::AbortHandle;
 
 use super::broken::fail_syncs;
 use super::load::Load;
+use super::payments::Payments;
 use super::probe::Probe;
 use super::{Answer, Options, Order, Status};
 use crate::bank::{Account, Deposit, GetBalance};
@@ -31,6 +32,8 @@ struct Types {
     accounts: Entities<Account>,
     /// `None` if [`NO_WORKLOAD`] is set.
     load: Option<Load>,
+    /// `None` unless the node has the option `--outside`.
+    payments: Option<Payments>,
 }
 
 impl OrderHandler {
@@ -65,8 +68,12 @@ impl OrderHandler {
         } else {
             None
         };
+        let payments = match &self.options.outside {
+            Some(folder) => Some(Payments::start(&self.node, folder).await?),
+            None => None,
+        };
         // This is called only once.
-        let _ = self.types.set(Types { accounts, load });
+        let _ = self.types.set(Types { accounts, load, payments });
         Ok(())
     }
 
@@ -94,6 +101,11 @@ impl OrderHandler {
             Order::LastLook => Answer::Silent(self.load()?.last_look().await),
             Order::CheckCouriers => Answer::Checked(self.load()?.check_couriers().await),
             Order::CheckMapsAndFlows => Answer::Transfers(self.load()?.check_maps_and_flows().await),
+            Order::Payments(order) => {
+                // If the order fails or hangs, the end of the log names it.
+                tracing::info!(?order, "carrying out an order");
+                self.types()?.payments.as_ref().ok_or("the node makes no payments")?.handle(order).await?
+            }
             Order::FailSyncs => {
                 fail_syncs()?;
                 Answer::Done

@@ -2,8 +2,11 @@
 
 use std::net::SocketAddr;
 
+use casty::archive::Point;
 use casty::testkit::workload::Notes;
 use serde::{Deserialize, Serialize};
+
+use super::PaymentOrder;
 
 /// An order of the harness to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,6 +48,8 @@ pub enum Order {
     CheckCouriers,
     /// Waits for the last flows, and checks them, the maps and the indexes. The answer is [`Answer::Transfers`].
     CheckMapsAndFlows,
+    /// Makes or checks payments.
+    Payments(PaymentOrder),
     /// Makes every sync of a file fail from now on, as with a broken disk.
     FailSyncs,
     /// Asks a group to split, without waiting for it.
@@ -82,6 +87,10 @@ pub enum Answer {
     Checked(Result<(), String>),
     /// The number of transfers that flows have made or undone, or the guarantee that maps, indexes or flows have broken.
     Transfers(Result<usize, String>),
+    /// A restore point.
+    Point(Point),
+    /// The differences that a comparison has found.
+    Differences(Vec<String>),
     /// The order could not be carried out.
     Failed {
         /// The reason.
