@@ -54,6 +54,8 @@ pub struct RunRules {
     pub at_once: u16,
     /// How long after the beginning of a run the next one may begin.
     pub interval: Option<u64>,
+    /// The same rate without rounding.
+    pub runs_per_day: Option<u64>,
     /// How long after its turn a run is cancelled.
     pub deadline: Option<u64>,
     /// How long an ended run is kept.

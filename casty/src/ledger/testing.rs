@@ -54,7 +54,14 @@ static HANDLERS: Handlers = Handlers {
         flow(
             TRIP,
             "trip",
-            Some(RunRules { at_once: 1, interval: None, deadline: Some(1_000_000), keep: 60_000, has_then: true }),
+            Some(RunRules {
+                at_once: 1,
+                interval: None,
+                runs_per_day: None,
+                deadline: Some(1_000_000),
+                keep: 60_000,
+                has_then: true,
+            }),
         ),
     ],
 };

@@ -77,14 +77,16 @@ fn flows(model: &Model) -> Option<TokenStream> {
         |Handler { flow, message, ident, .. }| {
             let Flow { steps, rules, then, .. } = flow.as_ref()?;
             let steps = &steps.listed;
-            let rules = rules.as_ref().map(|Rules { at_once, interval, deadline, keep }| {
+            let rules = rules.as_ref().map(|Rules { at_once, interval, runs_per_day, deadline, keep }| {
             let has_then = then.is_some();
-            let [interval, deadline] = [interval, deadline].map(|time| match time {
-                Some(millis) => quote!(::core::option::Option::Some(#millis)),
+            let [interval, runs_per_day, deadline] = [interval, runs_per_day, deadline].map(|rule| match rule {
+                Some(number) => quote!(::core::option::Option::Some(#number)),
                 None => quote!(::core::option::Option::None),
             });
-            let rules =
-                quote!(at_once: #at_once, interval: #interval, deadline: #deadline, keep: #keep, has_then: #has_then);
+            let rules = quote!(
+                at_once: #at_once, interval: #interval, runs_per_day: #runs_per_day, deadline: #deadline, keep: #keep,
+                has_then: #has_then
+            );
             let types = quote!({
                 #[allow(deprecated)]
                 let function = Self::#ident(#casty::FlowInput::Describe(types));

@@ -24,6 +24,7 @@ pub(crate) struct Rules {
     pub(crate) at_once: u16,
     /// The time between the beginnings of two runs.
     pub(crate) interval: Option<u64>,
+    pub(crate) runs_per_day: Option<u64>,
     pub(crate) deadline: Option<u64>,
     pub(crate) keep: u64,
 }
@@ -43,10 +44,11 @@ impl Rules {
         method.attrs.push(parse_quote_spanned!(at=> #[message(#args)]));
         let mut value = |name| attr::take_value_of_method(&mut method.attrs, name);
         let at_once = value("at_once").and_then(|value| errors.take(at_once(value)));
-        let interval = value("rate").and_then(|value| errors.take(interval(value)));
+        let runs_per_day = value("rate").and_then(|value| errors.take(runs_per_day(value)));
+        let interval = runs_per_day.map(|runs| DAY.div_ceil(runs));
         let deadline = value("deadline").and_then(|value| errors.take(time(value)));
         let keep = value("keep").and_then(|value| errors.take(keep(value)));
-        Some(Self { at_once: at_once.unwrap_or(1), interval, deadline, keep: keep.unwrap_or(DAY) })
+        Some(Self { at_once: at_once.unwrap_or(1), interval, runs_per_day, deadline, keep: keep.unwrap_or(DAY) })
     }
 }
 
@@ -107,16 +109,16 @@ fn at_once(value: TokenStream) -> syn::Result<u16> {
     number.filter(|number| (1..=AT_ONCE_MAX).contains(number)).ok_or_else(|| syn::Error::new_spanned(value, message))
 }
 
-/// Returns the interval of a rate, rounded up to a millisecond.
-fn interval(value: TokenStream) -> syn::Result<u64> {
+/// Converts a rate to runs per day, which is exact for each unit.
+fn runs_per_day(value: TokenStream) -> syn::Result<u64> {
     let text = syn::parse2::<LitStr>(value.clone()).map(|text| text.value()).unwrap_or_default();
-    let interval = text.split_once('/').and_then(|(runs, per)| {
+    let rate = text.split_once('/').and_then(|(runs, per)| {
         let (_, millis) = UNITS[1..].iter().find(|(unit, _)| *unit == per)?;
-        runs.parse().ok().filter(|runs| (1..=*millis).contains(runs)).map(|runs| millis.div_ceil(runs))
+        runs.parse().ok().filter(|runs| (1..=*millis).contains(runs)).map(|runs| runs * (DAY / millis))
     });
     let message = "write a rate as a positive number of runs for one of the units `s`, `m`, `h` and `d`, in quotes: `\"10/s\"` or \
                    `\"500/h\"`; the highest rate is `\"1000/s\"`";
-    interval.ok_or_else(|| syn::Error::new_spanned(value, message))
+    rate.ok_or_else(|| syn::Error::new_spanned(value, message))
 }
 
 fn time(value: TokenStream) -> syn::Result<u64> {

@@ -71,7 +71,8 @@ pub(super) struct FlowFiring {
     before: Standing,
     /// The handler takes it.
     resumed: Option<Resumed>,
-    /// Only stores the answer that has caused this firing. The cell takes it if the firing fails, so no answer is lost or blocks its queue.
+    /// Only stores the answer that has caused this firing, or ends the wait for the `rate`. The cell takes it if the
+    /// firing fails, so no answer is lost and no queue is blocked.
     pub(super) fallback: Option<Act>,
 }
 
@@ -151,7 +152,7 @@ impl Ledger {
         let failures = seen.failures.saturating_sub(run.trouble().map_or(0, |(failures, _)| failures));
         let run =
             Resumed { number: guard.number, failures, ..Resumed::new(guard.name.clone(), run, message, transcript) };
-        if run.row.course().is_some() { self.judge_course(run, now) } else { self.judge_released(run) }
+        if run.row.course().is_some() { self.judge_course(run, seen.is_suspect, now) } else { self.judge_released(run) }
     }
 
     /// Judges the answer to a step. Its record also continues the run, unless `only_stores` is set, or anything is unusual.
@@ -242,8 +243,12 @@ impl Ledger {
     /// Returns the replay of the run that the handler has to continue, if a run of the flow with this tag has fired.
     pub(crate) fn take_replay(&mut self, tag: u32, now: SystemTime) -> Option<Replay> {
         let firing = self.flow_firing_mut().filter(|firing| firing.flow.is_some_and(|flow| flow.tag == tag))?;
-        let run = firing.resumed.take()?;
+        let mut run = firing.resumed.take()?;
         let listed = firing.flow?.steps;
+        if run.plan == runs::Plan::Begin {
+            self.attempt(|ledger| ledger.end_pause(&mut run.row, millis(now)));
+            run.plan = runs::Plan::Continue;
+        }
         Some(Replay::new(run, listed, self.group.level(), now))
     }
 

@@ -11,6 +11,7 @@ mod operators;
 mod outcomes;
 mod pauses;
 mod schedules;
+mod rates;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -49,6 +49,7 @@ pub(crate) struct Returned {
 }
 
 /// A run that gets its next record.
+#[derive(Clone)]
 pub(in crate::ledger) struct Resumed {
     /// The name of its row.
     pub(super) name: String,

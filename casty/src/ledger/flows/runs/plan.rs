@@ -10,7 +10,7 @@ use crate::codec::decode;
 use crate::ledger::flows::{
     Entry, Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, StepName, opening, page_name,
 };
-use crate::ledger::guard::Effect;
+use crate::ledger::guard::{Act, Effect};
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
 use crate::ledger::{Route, Seed, millis, pack};
@@ -78,6 +78,8 @@ impl Resumed {
             // The deadline has made the run due, so the time of its step may not have come.
             (_, At::In(Kind::Call | Kind::Attempt)) if is_late => return Ok(Plan::Store),
             (_, At::In(Kind::Call)) => return Err(self.row.lacks_answer()),
+            // An operator's retry may have fired the run early.
+            _ if self.row.pause().is_some_and(|pause| !pause.is_over(now)) => return Ok(Plan::Store),
             _ if self.row.pause().is_some() => return Ok(Plan::Begin),
             (Order::GoOn | Order::Withdraw, _) => return Ok(Plan::Continue),
         }
@@ -131,7 +133,12 @@ impl Resumed {
 
 impl Ledger {
     /// Judges a firing of the run of a `#[flow]`. Only the function and `then` need a handler, so all else works without the program.
-    pub(in crate::ledger) fn judge_course(&self, mut run: Resumed, now: SystemTime) -> Result<Verdict, Refusal> {
+    pub(in crate::ledger) fn judge_course(
+        &self,
+        mut run: Resumed,
+        is_suspect: bool,
+        now: SystemTime,
+    ) -> Result<Verdict, Refusal> {
         let before = run.row.clone();
         run.plan = run.settle(millis(now))?;
         if run.row.fan().is_some() && run.row == before {
@@ -147,6 +154,12 @@ impl Ledger {
         }
         match run.plan {
             Plan::Continue | Plan::FindUndo(_) => Ok(Verdict::Run(opening(flow?, run, Resume::Again, None, None))),
+            // The first step shares the record that ends the pause. If the step fails or may crash its node, the pause
+            // ends alone, because all other runs wait for that.
+            Plan::Begin if flow.is_ok() && !is_suspect => {
+                let fallback = Act { closing: None, effect: Effect::Advance(Box::new(run.clone())) };
+                Ok(Verdict::Run(opening(flow?, run, Resume::Again, None, Some(fallback))))
+            }
             Plan::End if run.calls_then() => match self.flow_with_then(&run) {
                 // The message of the run is not needed, and its version may be gone.
                 Some(flow) => {

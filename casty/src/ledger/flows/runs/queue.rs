@@ -130,12 +130,11 @@ impl Ledger {
     }
 
     /// Lets a run begin that has waited for the rate of its flow, and gives the next run its turn.
-    pub(super) fn end_pause(&mut self, run: &mut RunRow, now: u64) -> Result<(), Refusal> {
+    pub(in crate::ledger) fn end_pause(&mut self, run: &mut RunRow, now: u64) -> Result<(), Refusal> {
         let Some(course) = run.course_mut() else { return Ok(()) };
-        // An operator's retry may have fired the run early.
-        let Some(pause) = course.pause.take_if(|pause| pause.is_over(now)) else { return Ok(()) };
+        course.pause = None;
         let mut queue = self.queue(course.key.flow())?;
-        queue.pace.begin(pause.interval, now);
+        queue.pace.begin(self.rules_of(course.key.flow()), now);
         self.give_turns(&mut queue, 0, now)?;
         self.store_queue(&queue, now);
         Ok(())
@@ -239,7 +238,7 @@ impl Ledger {
         if let Some(interval) = interval
             && course.cancel.is_none()
         {
-            course.pause = queue.pace.admit(interval, now);
+            course.pause = Some(queue.pace.admit(interval, now));
         }
         let begins = course.pause.map_or(now, |pause| pause.until);
         course.deadline = course.deadline.map(|time| begins.saturating_add(time));

@@ -1,12 +1,21 @@
 //! The `rate` of a flow: the runs of one entity begin with a pause between them.
 //!
-//! A run that gets its turn too early waits for its time, and no other run gets a turn meanwhile. The next pause counts from the record
-//! that ends this wait. So the runs do not begin in a burst after an outage.
+//! A run that gets its turn waits for its time, and no other run gets a turn meanwhile. The record of its first step
+//! ends this wait, and the next pause counts from there. So the rate costs no commit of its own, and runs do not begin
+//! in a burst after an outage or an operator's pause.
 
 use serde::{Deserialize, Serialize};
 
-use crate::ledger::CLOCK_TOLERANCE;
 use crate::ledger::flows::RunRow;
+use crate::ledger::{CLOCK_TOLERANCE, RunRules};
+
+const DAY: u128 = 86_400_000;
+
+/// From this interval on, in milliseconds, rounding and late timers cost too little of the rate to make up for them.
+const STRICT_INTERVAL: u64 = 250;
+
+/// At shorter intervals, a run that begins up to this many milliseconds late does not delay the following ones.
+const CATCH_UP: u64 = 50;
 
 /// The wait of a run that has its turn, and may not begin yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,20 +46,34 @@ impl Pause {
 }
 
 impl Pace {
-    /// Takes a run that gets its turn. Returns its pause, unless it may begin now.
-    pub(super) fn admit(&mut self, interval: u64, now: u64) -> Option<Pause> {
-        if self.next <= now {
-            self.begin(interval, now);
-            return None;
-        }
+    /// Takes a run that gets its turn. It gets a pause even if its time has come, because it may fire much later.
+    pub(super) fn admit(&mut self, interval: u64, now: u64) -> Pause {
         self.is_paused = true;
         // A deploy may have raised the rate.
-        Some(Pause { until: self.next.min(now.saturating_add(interval)), interval })
+        Pause { until: self.next.clamp(now, now.saturating_add(interval)), interval }
     }
 
-    pub(super) fn begin(&mut self, interval: u64, now: u64) {
-        *self = Self { next: now.saturating_add(interval), is_paused: false };
+    /// Notes that the waiting run begins now, and sets the time of the next one.
+    pub(super) fn begin(&mut self, rules: Option<RunRules>, now: u64) {
+        self.is_paused = false;
+        self.next = match rules {
+            Some(RunRules { interval: Some(..STRICT_INTERVAL), runs_per_day: Some(runs), .. }) => {
+                let is_on_schedule = now.checked_sub(self.next).is_some_and(|late| late <= CATCH_UP);
+                let began = if is_on_schedule { self.next } else { now };
+                began + interval_at(began, runs)
+            }
+            Some(RunRules { interval: Some(interval), .. }) => now.saturating_add(interval),
+            // A deploy has removed the rate.
+            _ => now,
+        };
     }
+}
+
+/// Returns the whole milliseconds from a run at this time to the next. They vary, so that their average is exact.
+fn interval_at(time: u64, runs_per_day: u64) -> u64 {
+    let runs = u128::from(runs_per_day);
+    let slot = (u128::from(time) * runs).div_ceil(DAY);
+    ((slot + 1) * DAY / runs - slot * DAY / runs) as u64
 }
 
 impl RunRow {
