@@ -246,6 +246,7 @@ interface FlowCount {
   stuck: number;
   earliest_ms: number;
   earliest_id: string;
+  added_steps?: string[];
 }
 
 interface FlowList {

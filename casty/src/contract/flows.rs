@@ -45,6 +45,13 @@ impl StepContract {
         }
         steps
     }
+
+    fn shows_name(&self) -> bool {
+        match self.text.split_once(' ') {
+            Some(("call" | "child", message)) => message.starts_with(char::is_uppercase),
+            _ => self.text.ends_with('"'),
+        }
+    }
 }
 
 /// Returns the steps that a replay compares. It does not compare the undos.
@@ -165,13 +172,52 @@ impl Contract {
     /// The contract has only what the source of the function shows. So this is also `true` if a name of that kind is a variable or a
     /// constant, or if another function returns a step.
     pub fn may_have_step(&self, flow: &str, version: u32, kind: &str, name: &str) -> bool {
-        let is_meant = |listed: &str| {
-            // The source has the Rust name of a message, and a run has its wire name.
-            let mut messages = self.messages_named(listed).peekable();
-            !matches!(kind, "call" | "child") || messages.peek().is_none() || messages.any(|(wire, _)| wire == name)
-        };
         let steps = self.steps_of(flow, version).unwrap_or_default();
-        steps.iter().filter_map(|step| listed_step(&step.text, kind, name)).any(is_meant)
+        steps.iter().any(|step| self.may_be(step, kind, name))
+    }
+
+    /// Returns whether a flow has this listed step, such as `with "screen"`, without an `added` guard.
+    #[doc(hidden)]
+    pub fn has_unguarded_step(&self, flow: &str, version: u32, step: &str) -> bool {
+        let steps = compared(self.steps_of(flow, version).unwrap_or_default());
+        steps.iter().any(|it| it.of.text == step && !it.is_added)
+    }
+
+    /// Returns whether a run that has made these steps, each a kind and a name, may have skipped a listed step.
+    ///
+    /// A contract shows neither conditions nor loops, so the answer in a doubtful case is `true`.
+    #[doc(hidden)]
+    pub fn may_have_skipped(&self, flow: &str, version: u32, step: &str, made: &[(&str, &str)]) -> bool {
+        let steps = compared(self.steps_of(flow, version).unwrap_or_default());
+        let Some(wanted) = steps.iter().position(|it| it.of.text == step) else { return false };
+
+        let mut next = 0;
+        for (kind, name) in made {
+            // The nearest step that fits is meant. One whose name the source hides fits anything, so it comes last.
+            let fitting = (next..steps.len()).chain(0..next).filter(|at| self.may_be(steps[*at].of, kind, name));
+            let Some(place) = fitting.min_by_key(|at| !steps[*at].of.shows_name()) else { continue };
+            if place == wanted {
+                // A call of a message that the contract lacks fits every call, so only its name can prove the step.
+                let is_call = matches!(*kind, "call" | "child");
+                let message = step.split_once(' ').map_or(step, |(_, message)| message);
+                return is_call && self.messages_named(message).next().is_none() && !name.ends_with(message);
+            }
+            // A run that goes back is in a loop, which may end with the wanted step.
+            let has_looped = place < next && steps[next..wanted].iter().all(|between| between.is_added);
+            if place > wanted || has_looped {
+                return true;
+            }
+            next = place + 1;
+        }
+        false
+    }
+
+    /// Returns whether a listed step may be the one that a run reports with this kind and name.
+    fn may_be(&self, step: &StepContract, kind: &str, name: &str) -> bool {
+        let Some(listed) = listed_step(&step.text, kind, name) else { return false };
+        // The source has the Rust name of a message, and a run has its wire name.
+        let mut messages = self.messages_named(listed).peekable();
+        !matches!(kind, "call" | "child") || messages.peek().is_none() || messages.any(|(wire, _)| wire == name)
     }
 
     fn steps_of(&self, flow: &str, version: u32) -> Option<&[StepContract]> {

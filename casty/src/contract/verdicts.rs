@@ -152,7 +152,7 @@ fn verdict_on_step(flow: &str, change: &StepChange) -> Option<(Reversibility, St
         StepChange::Unguarded(step) => (
             Reversibility::TwoDeploys,
             format!(
-                "`{flow}` makes the step {step} without `added`. Deploy this when all runs have ended that are older than that step."
+                "`{flow}` makes the step {step} without `added`. `casty runs --against` shows the runs that still need the guard."
             ),
         ),
         StepChange::Breaks(_) | StepChange::Harmless => return None,

@@ -93,6 +93,11 @@ impl FlowOf {
         self.steps.iter().any(|step| listed_step(step, kind, name).is_some())
     }
 
+    /// Returns the steps that follow an `added`.
+    pub(crate) fn added_steps(&self) -> Vec<&'static str> {
+        self.steps.windows(2).filter(|pair| pair[0].starts_with("added ")).map(|pair| pair[1]).collect()
+    }
+
     pub(crate) fn find(flows: &[Self], tag: u32) -> Option<&Self> {
         flows.iter().find(|flow| flow.tag == tag)
     }

@@ -121,3 +121,35 @@ fn a_contract_strands_the_runs_whose_version_or_open_step_it_lacks() {
     assert!(ran.code == 1 && ran.out.contains("would strand 6 runs"), "{ran:?}");
     assert!(ran.out.contains("the step sleep gone") && ran.out.contains("this version"), "{ran:?}");
 }
+
+#[test]
+fn a_guard_can_be_removed_unless_a_run_has_skipped_its_step() {
+    let folder = tempfile::tempdir().unwrap();
+    let contract = folder.path().join("casty.contract");
+    std::fs::write(&contract, format!("{CONTRACT}      step sleep \"new\"\n      step sleep \"last\"\n")).unwrap();
+    let against = |state: &str, names: &[&str]| {
+        let count = json!({
+            "type": "order", "flow": "shop::Checkout", "version": 1, "kind": "due", "step": null, "runs": 1, "stuck": 0,
+            "earliest_ms": 0, "earliest_id": "ann", "added_steps": ["sleep \"new\""],
+        });
+        let steps: Vec<_> = names.iter().map(|name| json!({ "kind": "sleep", "name": name })).collect();
+        let mock = Mock::new([
+            ok(json!({ "flows": [count], "errors": [] })),
+            ok(json!({ "runs": [line("ann", "open")], "has_more": false })),
+            ok(json!({ "version": 1, "state": state, "steps": steps })),
+        ]);
+        mock.run(&["runs", "--against", contract.to_str().unwrap()])
+    };
+
+    let ran = against("open", &["pause", "last"]);
+    assert!(ran.code == 1 && ran.out.contains("the `added` guard of sleep \"new\""), "{ran:?}");
+    assert!(!ran.out.contains("can be removed"), "{ran:?}");
+    // The step may be the last one in a loop.
+    assert_eq!(against("open", &["pause", "pause"]).code, 1);
+
+    let unaffected = [("open", &["pause"][..]), ("open", &["pause", "new", "last"]), ("undoing", &["pause", "last"])];
+    for (state, names) in unaffected {
+        let ran = against(state, names);
+        assert!(ran.code == 0 && ran.out.contains("can be removed"), "{ran:?}");
+    }
+}

@@ -29,6 +29,8 @@ pub(super) struct Count {
     stuck: u64,
     earliest_ms: u64,
     pub(super) earliest_id: Text,
+    /// Nodes send this from 0.1.4 on.
+    pub(super) added_steps: Option<Vec<Text>>,
 }
 
 #[derive(Deserialize)]

@@ -273,6 +273,17 @@ pub(super) fn undoing(admin: &Admin) -> Result<Vec<Summary>, Failure> {
     Ok(listed(admin, &filter, usize::MAX)?.0)
 }
 
+/// Returns all runs of a flow that have started and not ended.
+pub(super) fn under_way(admin: &Admin, entity_type: &str, flow: &str) -> Result<Vec<Summary>, Failure> {
+    let filter = Filter {
+        entity_type: Some(entity_type.to_owned()),
+        flow: Some(flow.to_owned()),
+        state: vec!["open".to_owned(), "undoing".to_owned()],
+        ..Filter::default()
+    };
+    Ok(listed(admin, &filter, usize::MAX)?.0)
+}
+
 fn list(admin: &Admin, filter: &Filter, limit: usize) -> Result<Exit, Failure> {
     let (runs, all) = listed(admin, filter, limit)?;
     let mut text = if runs.is_empty() { "No run matches.\n".to_owned() } else { table_of(&runs) };

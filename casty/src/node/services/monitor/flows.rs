@@ -4,9 +4,10 @@ use serde::Serialize;
 
 use super::Monitoring;
 use crate::base::{EntityId, Level, line};
+use crate::codec::tag;
 use crate::entity::Inspector;
 use crate::entity::table::{Place, RunCount, SeenRun};
-use crate::ledger::{Kind, OpenStep};
+use crate::ledger::{FlowOf, Kind, OpenStep};
 
 /// The runs of all entity types.
 #[derive(Clone, Debug, Serialize)]
@@ -42,6 +43,9 @@ pub struct FlowCount {
     pub earliest_ms: u64,
     /// The entity of that run.
     pub earliest_id: EntityId,
+    /// The steps of this version that have an [`added`](crate::durable::Run::added) guard in this node's program, as a
+    /// contract lists them.
+    pub added_steps: Vec<&'static str>,
 }
 
 /// A run of an entity's flow.
@@ -113,6 +117,7 @@ impl Monitoring {
             let entity_type = declaration.name.clone();
             let counts = Inspector::new(self.core.router().clone(), &self.entity_types, declaration).count_runs().await;
             let counts = counts.map_err(|error| list.errors.push(line(&error).to_string())).unwrap_or_default();
+            let flows = self.entity_types.flows(tag(&entity_type)).unwrap_or_default();
             for ((flow, version, place), RunCount { runs, stuck, earliest: (earliest_ms, earliest_id) }) in counts.0 {
                 let (kind, step) = match place {
                     Place::Planned => ("planned", None),
@@ -123,6 +128,7 @@ impl Monitoring {
                     Place::Undoing => ("undoing", None),
                 };
                 let entity_type = entity_type.clone();
+                let source = flows.iter().find(|it| it.name == flow && it.version == version);
                 list.flows.push(FlowCount {
                     entity_type,
                     flow,
@@ -133,6 +139,7 @@ impl Monitoring {
                     stuck,
                     earliest_ms,
                     earliest_id,
+                    added_steps: source.map(FlowOf::added_steps).unwrap_or_default(),
                 });
             }
         }
