@@ -177,6 +177,10 @@ impl RunCall<'_> {
 
     fn problem(&self, error: &OutcomeError) -> Problem {
         match error {
+            OutcomeError::Unknown { was_dropped: true, .. } => Problem::new(
+                Kind::NotFound,
+                "cannot find the run: it is no longer kept, because the server ran short of space",
+            ),
             OutcomeError::Unknown { .. } => unknown(),
             OutcomeError::Unreadable { .. } => {
                 self.route().log(error);

@@ -30,6 +30,7 @@ mod protocol;
 pub(crate) mod ranking;
 mod raw;
 pub(crate) mod region;
+pub(crate) mod retention;
 mod router;
 mod runner;
 pub(crate) mod scan;

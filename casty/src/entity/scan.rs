@@ -103,6 +103,11 @@ pub(crate) enum Found {
     States(Vec<Option<Committed>>),
 }
 
+impl Found {
+    /// Answers [`Wanted::Progress`] if outcomes of that age were dropped. Release 0.1.3 reads it as an unknown run.
+    pub(super) const DROPPED_RUN: Self = Self::Run(None);
+}
+
 /// Returns the shard in the session of scans of a family.
 pub(super) fn shard_for(family: GroupId) -> u32 {
     SLOTS + u32::from(family.0)
@@ -191,7 +196,10 @@ fn find(
         Wanted::States(ids) => Found::States(table.small_states(entity_type, &ids)),
         Wanted::MapEnds(id) => Found::MapEnds(table.map_ends(entity_type, &id)?),
         Wanted::Runs(id) => Found::Runs(table.runs(entity_type, &id)?),
-        Wanted::Progress(id, run) => Found::Progress(table.run_progress(entity_type, id, run)?),
+        Wanted::Progress(id, run) => match table.run_progress(entity_type, id, run)? {
+            RunProgress::Unknown if types.retention().has_dropped(entity_type, run, millis(now)) => Found::DROPPED_RUN,
+            progress => Found::Progress(progress),
+        },
         Wanted::RunList(filter, span) => Found::RunList(table.list_runs(entity_type, &filter, span, millis(now))?),
         Wanted::Run(id, name) => Found::Run(table.run(entity_type, id, name, millis(now))?),
         Wanted::Sizes(from) => {

@@ -50,6 +50,8 @@ pub(crate) enum Capability {
     Troubles,
     /// The search for the remains of an entity, and the rewrite of files.
     Erasure,
+    /// The question of a monitor about the notices of a node.
+    Notices,
 }
 
 impl Capability {
@@ -62,6 +64,7 @@ impl Capability {
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure => 3,
+            Notices => 4,
         }
     }
 }

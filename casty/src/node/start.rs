@@ -173,6 +173,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
     inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
     inner.core.tasks().spawn(inner.monitoring.clone().take_over_past());
+    inner.monitoring.watch_room();
     inner.core.tasks().spawn(inner.repairs.clone().expire_audit());
 }
 

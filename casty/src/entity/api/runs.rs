@@ -26,17 +26,16 @@ use crate::ledger::{CANCEL, History, Outcome, RunKey, RunState, time_of};
 #[non_exhaustive]
 pub enum OutcomeError {
     /// The entity has no such run, or no longer keeps it.
-    #[error(
-        "cannot find the run {run} of the entity `{}`: it belongs to another entity or flow, or it has ended and is no longer kept; `keep` of \
-         `#[flow]` sets that time, and `then` can store an outcome for good",
-        label(.entity)
-    )]
+    #[error("cannot find the run {run} of the entity `{}`: {}", label(.entity), why_unknown(*.was_dropped))]
     #[non_exhaustive]
     Unknown {
         /// The id of the entity.
         entity: EntityId,
         /// The id of the run.
         run: String,
+        /// Whether outcomes of this age are known to have been dropped before their `keep`, for lack of space. Only the
+        /// node that dropped them knows, so this can be `false` after a restart or a change of leader.
+        was_dropped: bool,
     },
     /// The run has ended with a value that this program cannot read, because the return type of the flow has changed.
     #[error("cannot read the outcome of the run: {}", line(.reason))]
@@ -52,6 +51,16 @@ pub enum OutcomeError {
         /// The cause.
         reason: String,
     },
+}
+
+fn why_unknown(was_dropped: bool) -> &'static str {
+    if was_dropped {
+        "casty has dropped the oldest outcomes of its flow before their `keep` had passed, because a node has no disk or \
+         too little free space; `casty status` has the remedy"
+    } else {
+        "it belongs to another entity or flow, or it has ended and is no longer kept, because its `keep` has passed or \
+         space ran short; `then` of `#[flow]` can store an outcome for good"
+    }
 }
 
 impl<A: Registered> Entities<A> {
@@ -161,7 +170,7 @@ fn ended(
     let entity = path.id.clone();
     // An id may come from a text, and a caller of one flow may have no right to the runs of another one.
     if run.flow() != tag(flow) {
-        return future::err(OutcomeError::Unknown { entity, run: run.to_string() }).boxed();
+        return future::err(OutcomeError::Unknown { entity, run: run.to_string(), was_dropped: false }).boxed();
     }
     let scan = encode(&Query { shards, wanted: Wanted::Progress(entity.clone(), run) });
     let question = scan.map(|scan| Question::Run(run, scan.into())).map_err(|error| AskFailure::to_encode(&error));
@@ -185,7 +194,10 @@ fn ended(
                 Found::Progress(RunProgress::UnderWay) => {}
                 Found::Progress(RunProgress::Ended(history)) => return Ok(Some(*history)),
                 Found::Failed(reason) => return Err(unavailable(reason)),
-                _ => return Err(OutcomeError::Unknown { entity, run: run.to_string() }),
+                found => {
+                    let was_dropped = matches!(found, Found::DROPPED_RUN);
+                    return Err(OutcomeError::Unknown { entity, run: run.to_string(), was_dropped });
+                }
             }
         }
         Err(stopped())

@@ -43,6 +43,11 @@ impl Expiry {
         Ok(())
     }
 
+    /// Returns whether all removals are committed.
+    pub(super) fn is_settled(&self) -> bool {
+        self.removing == 0
+    }
+
     /// Returns how many more removals may wait for their commit.
     pub(super) fn room(&self) -> usize {
         REMOVALS_MAX.saturating_sub(self.removing)

@@ -159,8 +159,11 @@ impl Task {
         }
         let shared = self.shared.clone();
         let flows = |entity_type| shared.types.flows(entity_type);
+        let group = self.parts.group.id();
+        let room = || shared.types.retention().room_of(group);
         let mut turn = Turn::new(self.started_at + uptime, uptime, &table);
         turn.flows = &flows;
+        turn.room = &room;
         turn.level = self.parts.types.level().load(Ordering::Relaxed);
         for event in events.drain(..) {
             self.handle(event, &mut turn)?;
@@ -242,6 +245,10 @@ impl Task {
     fn carry_out(&mut self, turn: Turn<'_>) {
         self.meters.record(&turn, self.core.posts(), &self.parts.types);
         self.meters.set_dropped_maps(self.core.dropped_maps());
+        for ((entity_type, _), mut loss) in turn.losses {
+            loss.entity_type = self.parts.types.name(entity_type).unwrap_or_default();
+            self.parts.types.retention().add_loss(entity_type, loss);
+        }
         for request in turn.requests {
             self.submit(request);
         }

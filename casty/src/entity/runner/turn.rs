@@ -5,7 +5,8 @@ use std::time::Duration;
 use futures_util::future::AbortRegistration;
 
 use crate::actor::AskFailure;
-use crate::base::{EntityId, Home, Level, stable_hash_parts};
+use crate::base::{EntityId, Home, Level, StableMap, stable_hash_parts};
+use crate::entity::retention::{Loss, Room};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
 use crate::ledger::{Completing, FlowOf, Number, RunRow};
 
@@ -48,6 +49,10 @@ pub(super) struct Turn<'a> {
     pub(super) table: &'a SharedState,
     /// Returns the flows of an entity type, if this node runs the type.
     pub(super) flows: &'a dyn Fn(u32) -> Option<&'static [FlowOf]>,
+    /// Returns the room of the group for ended runs.
+    pub(super) room: &'a dyn Fn() -> Room,
+    /// The outcomes that are dropped early, by the tags of their entity type and their flow. The task names the type.
+    pub(super) losses: StableMap<(u32, u32), Loss>,
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
     pub(super) completions: Vec<Completion>,
@@ -154,6 +159,8 @@ impl<'a> Turn<'a> {
             level: Level::NEWEST,
             table,
             flows: &|_| None,
+            room: &|| Room::Enough,
+            losses: StableMap::default(),
             moves: Vec::new(),
             requests: Vec::new(),
             completions: Vec::new(),

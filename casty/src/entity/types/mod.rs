@@ -19,6 +19,7 @@ use super::meters::EntityMeters;
 use super::needs::Needs;
 use super::newer_rows::NewerRows;
 use super::programs::Programs;
+use super::retention::Retention;
 use super::settings::EntityTypeSettings;
 use super::steering::Steering;
 use crate::actor::registration::{Registration, Registry, RegistryError};
@@ -134,6 +135,7 @@ pub(crate) struct EntityTypes {
     steering: Arc<Steering>,
     newer_rows: Arc<NewerRows>,
     builds: Arc<Builds>,
+    retention: Arc<Retention>,
     choices: Arc<RwLock<Choices>>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
     level: Arc<AtomicU16>,
@@ -181,6 +183,7 @@ impl EntityTypes {
             steering: Arc::default(),
             newer_rows: Arc::default(),
             builds: Arc::default(),
+            retention: Arc::default(),
             choices: Arc::default(),
             meters: Arc::default(),
             level: Arc::default(),
@@ -251,6 +254,11 @@ impl EntityTypes {
     /// Returns the entities in databases that have a newer version than this program.
     pub(crate) fn newer_rows(&self) -> &NewerRows {
         &self.newer_rows
+    }
+
+    /// Returns the room that the groups of this node have for ended runs.
+    pub(crate) fn retention(&self) -> &Retention {
+        &self.retention
     }
 
     /// Returns the indexes that the groups of this node build.

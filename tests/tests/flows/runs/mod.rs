@@ -5,13 +5,14 @@ mod cancels;
 mod clusters;
 mod deploys;
 mod fans;
+mod keeping;
 mod keys;
 mod loops;
 mod operators;
 mod outcomes;
 mod pauses;
-mod schedules;
 mod rates;
+mod schedules;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -10,7 +10,7 @@ use super::fan::Bits;
 use super::past::{PastStep, past_steps};
 use super::{Cancel, CancelCause, Item, ItemEnd, Note, RunKey, StepEnd, Undo};
 use crate::base::{EntityId, label, line};
-use crate::codec::{DecodeError, Format, decode_prefix};
+use crate::codec::{DecodeError, Format};
 use crate::ledger::Address;
 use crate::ledger::flows::{Entry, Form, Kind, OpenStep, RunRow};
 
@@ -474,11 +474,6 @@ impl History {
             return Self { state: RunState::Cancelled, cancel, result: None, ..history };
         }
         history
-    }
-
-    /// Reads only the time of the end from the content of a row.
-    pub(crate) fn ended_in(content: &[u8]) -> Option<u64> {
-        decode_prefix::<Option<u64>>(content.get(1..)?).ok()?.0
     }
 
     /// Returns the outcome of an ended run, with the bytes of its value if this format reads them.

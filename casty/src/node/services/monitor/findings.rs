@@ -47,6 +47,7 @@ impl Survey<'_> {
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
         findings.extend(self.left_out_findings());
+        findings.extend(self.lost_outcomes());
         findings.extend(self.failing_calls());
         findings.extend(self.fault_findings());
         findings.extend(self.archive.iter().cloned());

@@ -29,6 +29,7 @@ mod program;
 pub(crate) mod query;
 mod recount;
 mod report;
+mod retention;
 pub(crate) mod runs;
 mod secrets;
 pub(crate) mod stuck;

@@ -16,6 +16,7 @@ use super::traffic::Ranks;
 use super::troubles::Troubles;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::base::{GroupId, NodeId, NodeKey, Tally, label};
+use crate::entity::retention::Loss;
 use crate::ledger::millis;
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -66,6 +67,8 @@ pub(crate) enum Question {
     Troubles,
     /// Asks for the events, for a node that starts. Level 3.
     Past,
+    /// Asks for the vitals, the concerns, the troubles and the notices. Level 4.
+    Notices,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +89,13 @@ pub(crate) enum Answer {
         /// The nodes whose charts the sender has.
         charted: Vec<NodeId>,
     },
+    Notices(Box<Vitals>, Box<Concerns>, Troubles, Notices),
+}
+
+/// What a node reports from level 4 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Notices {
+    pub(super) losses: Vec<Loss>,
 }
 
 /// All that a node says about itself.
@@ -106,6 +116,8 @@ pub(crate) struct Vitals {
     pub(super) concerns: Option<Concerns>,
     #[serde(skip)]
     pub(super) troubles: Troubles,
+    #[serde(skip)]
+    pub(super) notices: Notices,
 }
 
 impl Vitals {
@@ -157,6 +169,7 @@ impl Monitoring {
     /// Returns the vitals of a node, with its concerns and troubles if its release has them.
     pub(super) async fn vitals_of(&self, node: NodeKey) -> Option<Vitals> {
         let question = match () {
+            () if self.core.links().supports(node, Capability::Notices) => Question::Notices,
             () if self.core.links().supports(node, Capability::Troubles) => Question::Troubles,
             () if self.core.links().supports(node, Capability::Concerns) => Question::Concerns,
             () => Question::Vitals,
@@ -165,6 +178,9 @@ impl Monitoring {
             Answer::Vitals(vitals) => return Some(*vitals),
             Answer::Concerns(vitals, concerns) => (vitals, concerns, Troubles::default()),
             Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
+            Answer::Notices(vitals, concerns, troubles, notices) => {
+                (Box::new(Vitals { notices, ..*vitals }), concerns, troubles)
+            }
             Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) | Answer::Past { .. } => return None,
         };
         self.backups.hear(BackupNews { last: concerns.backup.clone(), failure: troubles.faults.backup.clone() });
@@ -197,6 +213,10 @@ impl Monitoring {
             Question::Concerns => Answer::Concerns(Box::new(self.vitals()), self.concerns_with_figures()),
             Question::Troubles => {
                 Answer::Troubles(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles())
+            }
+            Question::Notices => {
+                let notices = Notices { losses: self.entity_types.retention().losses(millis(self.core.env().now())) };
+                Answer::Notices(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles(), notices)
             }
             Question::Past => self.answer_past(),
             Question::Ranks => {
@@ -290,6 +310,7 @@ impl Monitoring {
             dead_letters: self.history.lock().own_events(self.core.id()),
             concerns: None,
             troubles: Troubles::default(),
+            notices: Notices::default(),
         }
     }
 
@@ -354,6 +375,7 @@ pub(crate) fn samples() -> Vec<Query> {
         chart,
         Question::Troubles,
         Question::Past,
+        Question::Notices,
     ];
     let asks = questions.map(|question| Query::Ask { id: 1, question });
     let sample = Sample { time_ms: 300, nodes: 1, calls: 2, call_p99_us: Some(300), ..Sample::default() };
@@ -391,6 +413,7 @@ pub(crate) fn samples() -> Vec<Query> {
         variants: [((GroupId(3), 7), [(2, Default::default())].into())].into(),
         ..Troubles::default()
     };
+    let notices = Notices { losses: vec![Loss { flow: "Pay".to_owned(), until: 300, ..Loss::default() }] };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),
@@ -399,6 +422,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Chart(vec![sample.clone()]),
         Answer::Troubles(Box::default(), Box::default(), troubles),
         Answer::Past { uptime_ms: 300, past: Past::sample(), charted: vec!["a".into()] },
+        Answer::Notices(Box::default(), Box::default(), Troubles::default(), notices),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()
