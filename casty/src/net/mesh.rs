@@ -20,7 +20,7 @@ use super::membership::{Input, Observed};
 use super::transport::{Connector, FailureLog, Links, PeerTable, RefusalLog, Seeds, keep};
 use super::trust::Trust;
 use super::wrong_secrets::Recent;
-use super::{Compression, Inbound, Net, PeerEvent, Settings, Timings};
+use super::{Compression, Inbound, Net, PeerEvent, RoundTrips, Settings, Timings};
 use crate::base::{label, stable_hash_parts};
 use crate::net::wire::{ASKING, Member};
 
@@ -52,6 +52,7 @@ pub(crate) struct Mesh {
     pub(crate) net: Arc<dyn Net>,
     pub(crate) inbound: Arc<dyn Inbound>,
     pub(crate) links: Arc<Links>,
+    pub(super) round_trips: RoundTrips,
     pub(crate) clients: Clients,
     pub(crate) seeds: Seeds,
     /// The nodes that the membership protocol has reported.
@@ -103,6 +104,7 @@ impl Mesh {
             net,
             inbound,
             links: Arc::new(Links::new()),
+            round_trips: RoundTrips::default(),
             clients: Clients::new(),
             seeds: Seeds::default(),
             observed: Arc::default(),

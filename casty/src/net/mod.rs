@@ -23,6 +23,7 @@ mod membership;
 mod memory;
 mod mesh;
 mod meters;
+mod round_trips;
 mod settings;
 mod sockets;
 mod transport;
@@ -64,6 +65,7 @@ pub(crate) use self::limits::KNOWN_NODES_MAX;
 pub(crate) use self::listening::Listening;
 #[cfg(feature = "sim")]
 pub(crate) use self::membership::{accepts_gossip, samples};
+pub(crate) use self::round_trips::{RoundTrip, RoundTrips};
 pub(crate) use self::trust::check as check_trust;
 pub(crate) use self::wire::Labels;
 
@@ -215,6 +217,11 @@ impl Cluster {
     /// later, a [`PeerEvent::LinkDown`] follows.
     pub fn is_linked(&self, to: NodeKey) -> bool {
         self.mesh.links.is_open(to) || self.mesh.clients.is_linked(to, |peer| self.mesh.links.is_open(peer))
+    }
+
+    /// Returns the round trips to the peers, which the node measures.
+    pub(crate) fn round_trips(&self) -> &RoundTrips {
+        &self.mesh.round_trips
     }
 
     /// Returns the newest [level](crate::base::Level) that both this node and the peer can read. Returns `None` if

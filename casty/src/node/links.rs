@@ -13,7 +13,7 @@ use super::peers::Capability;
 use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
-use crate::net::{Cluster, Lane, Member};
+use crate::net::{Cluster, Lane, Member, RoundTrip};
 use crate::raft::Links;
 
 /// Sends frames over the links of the cluster.
@@ -121,6 +121,11 @@ impl NodeLinks {
     /// member.
     pub(crate) fn reaches(&self, node: NodeKey) -> bool {
         self.cluster().is_some_and(|cluster| cluster.is_member(node) && cluster.is_linked(node))
+    }
+
+    /// Returns the measured round trip to a node.
+    pub(crate) fn round_trip(&self, node: NodeKey) -> RoundTrip {
+        self.cluster().map(|cluster| cluster.round_trips().to(node)).unwrap_or_default()
     }
 
     /// Returns the cluster while it runs.

@@ -4,16 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 use super::engine::Engine;
 use super::meters::Meters;
-use super::{Leadership, RaftSettings};
+use super::{LeaderId, Leadership, RaftSettings};
 
 /// Publishes the leadership of one group until the group stops.
 ///
 /// A new leader first confirms its leadership with a read index. The read index also waits until the leader's first
 /// entry is applied, and with it everything that was committed before. After that, acknowledgements from a quorum are
-/// enough. If they stop, the leader withdraws and has to confirm its leadership again.
+/// enough. If they stop, the leader withdraws and has to confirm its leadership again. If slow links are the cause, it
+/// steps down, because its heartbeats would still arrive and keep the other voters from electing a successor.
 pub(super) async fn publish(
     engine: Engine,
     settings: RaftSettings,
@@ -38,7 +40,7 @@ pub(super) async fn publish(
             engine.quorum_age().is_some_and(|age| age <= settings.quorum_patience())
         } else {
             publish_if_changed(&sender, Leadership { leader: Some(leader), ours: None });
-            engine.confirm(leader, settings.quorum_patience()).await
+            confirm_or_step_down(&engine, leader, &settings).await
         };
         if watch.view() != view {
             continue;
@@ -50,6 +52,27 @@ pub(super) async fn publish(
     }
     engine.close();
     publish_if_changed(&sender, Leadership::default());
+}
+
+/// Returns whether a majority confirms the leadership. Ends the leadership if that majority is too far away.
+async fn confirm_or_step_down(engine: &Engine, leader: LeaderId, settings: &RaftSettings) -> bool {
+    let is_too_far = async {
+        // Most leaders are confirmed at once, and need no probe.
+        sleep(settings.heartbeat).await;
+        engine.is_too_far().await
+    };
+    tokio::select! {
+        biased;
+        is_confirmed = engine.confirm(leader, settings.quorum_patience()) => is_confirmed,
+        true = is_too_far => {
+            tracing::warn!(
+                group = %engine.group(),
+                "this node stops leading a group, because a majority answers too slowly; check its network and `election_timeout`"
+            );
+            engine.step_down(leader).await;
+            false
+        }
+    }
 }
 
 /// How often the age of the last quorum acknowledgement is checked.

@@ -18,7 +18,7 @@ pub struct Roster {
     pub committed: bool,
     /// On the leader: the members that lack at most the newest entries of the log. Empty on other nodes.
     pub caught_up: BTreeSet<NodeKey>,
-    /// On the leader: the members that have answered within the last two heartbeats. Empty on other nodes.
+    /// On the leader: the members that have answered within the last three heartbeats. Empty on other nodes.
     pub answering: BTreeSet<NodeKey>,
 }
 

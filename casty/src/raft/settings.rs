@@ -68,6 +68,18 @@ impl RaftSettings {
         Self { heartbeat: time / 3, election_min: time / 2, election_max: time, ..self }
     }
 
+    /// Returns the longest round trip to a majority with which a node should lead. A lease starts when a heartbeat is
+    /// sent, so after a longer round trip little of it is left for proposals.
+    pub(crate) fn round_trip_max(&self) -> Duration {
+        self.election_max * 2 / 3
+    }
+
+    /// Returns the longest round trip to a node that is offered a leadership. It is below
+    /// [`round_trip_max`](Self::round_trip_max), so that a link near that limit does not move leaderships back and forth.
+    pub(crate) fn successor_round_trip_max(&self) -> Duration {
+        self.election_max / 2
+    }
+
     /// Returns how long a leader still reports that it leads after the last answer from a quorum.
     pub(super) fn quorum_patience(&self) -> Duration {
         self.election_max * 2

@@ -131,7 +131,12 @@ impl Membership {
             self.mesh.failures.log("membership", "a step of the membership protocol failed", &error);
         }
         let now = Instant::now();
-        while let Some((after, timer)) = self.requests.to_schedule() {
+        while let Some((mut after, timer)) = self.requests.to_schedule() {
+            if let Timer::ChangeSuspectToDown { member_id, .. } = &timer {
+                // The suspect needs a round trip to object, and the link may still be slowing down. Without this time, a
+                // node with slow links would tell the whole cluster that its healthy peers are down.
+                after += 2 * self.mesh.round_trips.to(member_id.key).cautious();
+            }
             self.timers.set(now, after, timer);
         }
         while let Some((to, packet)) = self.requests.to_send() {

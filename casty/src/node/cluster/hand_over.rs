@@ -153,7 +153,8 @@ impl HandOver {
         // An older program is better than an election. It may even be unfit only because of this node.
         let serves = |node: &NodeKey| self.replicas.entity_types().programs().serves(*node);
         let rank = |node: &NodeKey| self.replicas.entity_types().steering().rank(*node, Some(group.id()));
-        able.filter(|node| !unfit.contains(node) || serves(node)).min_by_key(|node| (unfit.contains(node), rank(node)))
+        let preference = |node: &NodeKey| (unfit.contains(node), rank(node), self.replicas.has_slow_link_to(*node));
+        able.filter(|node| !unfit.contains(node) || serves(node)).min_by_key(preference)
     }
 
     /// Lets other nodes take over the replicas of this node at once, because its state ends with its process.

@@ -18,7 +18,7 @@ use crate::node::control::ControlMessage;
 use crate::node::core::Core;
 use crate::raft::Group;
 
-/// How long one attempt may take.
+/// How long one attempt may take, apart from its round trips.
 const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
 /// How many proposals of other nodes are decided at one time. Further ones get [`Verdict::Again`].
@@ -62,7 +62,9 @@ impl Proposals {
         }
         let leader = leader.leader.node;
         let send = |id| self.core.links().control(leader, &ControlMessage::Propose { id, command: command.clone() });
-        self.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await.unwrap_or(Verdict::Again)
+        // The proposal travels to the leader, which needs up to two commits.
+        let patience = ATTEMPT_MAX + 3 * self.core.links().round_trip(leader).cautious();
+        self.core.calls().ask(leader, Instant::now() + patience, send).await.unwrap_or(Verdict::Again)
     }
 
     /// Asks the meta group to decide, if this node leads it.

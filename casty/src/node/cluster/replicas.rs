@@ -96,9 +96,26 @@ impl Replicas {
         self.placing.lock().await
     }
 
-    /// Returns whether other nodes should lead, because the disk is full or has trouble, or because handlers hold all threads.
+    /// Returns whether other nodes should lead, because the disk is full or has trouble, because handlers hold all
+    /// threads, or because the links are too slow.
     pub(crate) fn cannot_serve(&self) -> bool {
-        self.cannot_drain() || self.core.stores().trouble().is_some()
+        self.cannot_drain() || self.core.stores().trouble().is_some() || self.is_too_far()
+    }
+
+    /// Returns whether slow links separate this node from the majority of a group in which it votes.
+    fn is_too_far(&self) -> bool {
+        let Some(topology) = self.core.topology() else { return false };
+        let limit = self.core.host().settings().round_trip_max();
+        let is_far = |node: &&NodeKey| self.core.links().round_trip(**node).usual() > limit;
+        let mut groups = topology.placements().values().map(|placement| &placement.replicas);
+        groups
+            .any(|voters| voters.contains(&self.core.me()) && voters.iter().filter(is_far).count() * 2 >= voters.len())
+    }
+
+    /// Returns whether the link to a node is so slow that the node should not be offered a leadership. Its own
+    /// announcement would come late, and earlier releases make none.
+    pub(crate) fn has_slow_link_to(&self, node: NodeKey) -> bool {
+        self.core.links().round_trip(node).cautious() > self.core.host().settings().successor_round_trip_max()
     }
 
     /// Returns how long a region may wait for its calls and handlers.

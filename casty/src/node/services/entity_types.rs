@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::Actor;
-use crate::base::{Level, NodeKey, label, line};
+use crate::base::{GroupId, Level, NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::EntityTypes;
 use crate::entity::MAP_BYTES_MAX;
@@ -341,6 +341,11 @@ impl Declarations {
         };
         match timeout(LEVEL_WAIT_MAX, has_level).await {
             Ok(true) => Ok(()),
+            _ if self.core.router().leader(GroupId::META).is_none() => {
+                Err("the cluster has no leader; check that a majority of its nodes runs, and that `election_timeout` is at \
+                     least three times the round trip between them"
+                    .to_owned())
+            }
             _ => Err("the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
                       `NodeConfig::level_after` and `level_max`"
                 .to_owned()),

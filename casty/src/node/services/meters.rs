@@ -109,6 +109,7 @@ impl Meters {
             period.tick().await;
             self.monitoring.check_certificate().await;
             self.measure_once(&gauges);
+            self.ping();
             self.measure_concerns(&gauges);
             self.monitoring.measure_faults();
             self.monitoring.record_history();
@@ -159,6 +160,15 @@ impl Meters {
             gauges.stuck.set(stuck as f64);
         }
         self.core.stores().measure();
+    }
+
+    /// Starts to measure the round trip to each peer.
+    fn ping(&self) {
+        let Some(cluster) = self.core.links().cluster() else { return };
+        let topology = self.core.topology();
+        let is_admitted = |node| topology.as_ref().is_some_and(|topology| topology.nodes().contains_key(&node));
+        cluster.round_trips().retain(|node| is_admitted(node) || cluster.is_member(node));
+
         self.core.links().control_all_with(
             Capability::Pings,
             &ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 },
@@ -198,8 +208,11 @@ impl Meters {
 
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
     pub(crate) fn record_round_trip(&self, peer: NodeKey, sent: u64) {
-        let Some(peer) = self.core.links().cluster().and_then(|cluster| cluster.member(peer)) else { return };
+        let Some(cluster) = self.core.links().cluster() else { return };
         let Some(took) = self.core.started().elapsed().checked_sub(Duration::from_micros(sent)) else { return };
+        cluster.round_trips().record(peer, took);
+
+        let Some(peer) = cluster.member(peer) else { return };
         let labels =
             [("system", Cow::from(self.core.system().name().to_owned())), ("peer", peer.id.to_string().into())];
         Histogram::new(ROUND_TRIP, &labels).record(took.as_secs_f64());

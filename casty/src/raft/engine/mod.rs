@@ -3,6 +3,7 @@
 mod assemblies;
 mod config;
 mod core;
+mod distance;
 mod forgotten;
 mod freeze;
 mod history;
@@ -36,10 +37,10 @@ mod witnesses;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::VoteRequest;
+use openraft::{LinearizerOption, ReadPolicy};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -169,7 +170,9 @@ impl Engine {
         if leader.node != self.me {
             return false;
         }
-        let linearizer = self.core.unless_closed(self.core.raft.get_read_linearizer(ReadPolicy::ReadIndex)).await;
+        // This can take two round trips, because the heartbeat waits for the reply to the previous one.
+        let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(patience);
+        let linearizer = self.core.unless_closed(self.core.raft.get_read_linearizer(read_index)).await;
         let Some(Ok(linearizer)) = linearizer else { return false };
         if **linearizer.read_log_id().committed_leader_id() != leader.term {
             return false;
@@ -278,6 +281,10 @@ impl Engine {
                 return;
             }
         }
+    }
+
+    pub(super) fn group(&self) -> GroupId {
+        self.group
     }
 
     pub(super) fn status(&self) -> GroupStatus {

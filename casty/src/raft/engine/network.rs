@@ -73,7 +73,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RPCError<TypeConfig>>>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
@@ -91,8 +91,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
                 input.next().await;
                 return Err(unreachable(to, "the peer is not connected"));
             }
-            // The library sends no heartbeat while it waits for the reply to an earlier one.
-            let patience = if route.heartbeat { option.hard_ttl() } else { STALL_MAX };
+            // The library sends no heartbeat while it waits for the reply to an earlier one. A late reply counts
+            // for as long as it can renew the lease, and the next heartbeat still precedes the follower's election.
+            let patience = if route.heartbeat { route.mesh.settings.election_max } else { STALL_MAX };
             match Session::open(route, input, patience) {
                 Some(session) => {
                     let replies: BoxStream<'s, _> = Box::pin(session);
@@ -120,7 +121,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let Route { mesh, group, .. } = &self.route;
         if mesh.open_group(*group).is_some_and(|open_group| !open_group.may_elect()) {
@@ -129,7 +130,8 @@ impl RaftNetworkV2<TypeConfig> for Client {
         if self.route.mesh.stands_in_for(self.route.to, self.route.group) {
             return Ok(stand_in::grant(request));
         }
-        match self.ask(Request::PreVote(request), option.hard_ttl()).await? {
+        // A node whose answers take longer could not use the leadership.
+        match self.ask(Request::PreVote(request), mesh.settings.round_trip_max()).await? {
             Response::Vote(response) => Ok(response),
             _ => self.unexpected_response(),
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use parking_lot::Mutex;
 
@@ -60,7 +61,12 @@ impl Engine {
                 return Ok(Proposed { index: written.log_id.index, output: written.data });
             }
             Some(Err(ClientWriteError::ForwardToLeader(forward))) => match forward.reason {
-                ForwardReason::LeaseExpired => Refusal::NoQuorum,
+                ForwardReason::LeaseExpired => {
+                    // A lease counts from when its heartbeat became due, even if that had to wait for an earlier reply.
+                    // A fresh heartbeat leaves more of the lease for the retry.
+                    _ = self.core.raft.trigger().heartbeat().now_or_never();
+                    Refusal::NoQuorum
+                }
                 ForwardReason::LeadershipTransfer => Refusal::Transferring,
                 _ => Refusal::NotLeader { leader: self.watch_leadership().view().leader },
             },

@@ -22,7 +22,8 @@ impl Engine {
         let enough = metrics.last_log_index.map_or(0, |last| last.saturating_sub(LAG_MAX));
         let matched = metrics.replication.iter().flatten();
         let close = matched.filter(|(_, matched)| matched.as_ref().is_some_and(|matched| matched.index >= enough));
-        let fresh = self.heartbeat * 2;
+        // The age of an answer includes its round trip.
+        let fresh = self.heartbeat * 3;
         let answered = metrics.heartbeat.iter().flatten();
         let answering = answered.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() <= fresh));
         Roster {

@@ -1,4 +1,6 @@
 //! Tests of the consensus groups of a cluster through its public interface.
 
+mod delays;
 mod elections;
 mod log;
+mod slow_links;

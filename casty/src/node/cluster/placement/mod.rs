@@ -55,8 +55,8 @@ const CALM_PERIOD: Duration = Duration::from_millis(250);
 /// How long a step may take before the reconciler checks the group again.
 const STEP_MAX: Duration = Duration::from_secs(5);
 
-/// How long a node must be unfit to lead before it hands over its leaderships: its disk is full, or handlers hold all its threads. By
-/// then, it knows which other nodes are unfit, and they know that it is.
+/// How long a node must be unfit to lead before it hands over its leaderships: see [`Replicas::cannot_serve`].
+/// By then, it knows which other nodes are unfit, and they know that it is.
 const UNFIT_PATIENCE: Duration = Duration::from_secs(3);
 
 /// How long a new node may be unreachable until groups stop waiting for it, if it has not caught up.
@@ -266,7 +266,13 @@ impl Reconciler {
         let silent_after = SILENT_AFTER.min(self.remove_after / 4);
         let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
         let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
-        let may_lead = |node| if node == self.core.me() { !is_unfit } else { !unfit.contains(&node) };
+        let may_lead = |node| {
+            if node == self.core.me() {
+                return !is_unfit;
+            }
+            // An unfit leader takes a successor behind a slow link too, because all its own links may be slow.
+            !unfit.contains(&node) && (is_unfit || !self.replicas.has_slow_link_to(node))
+        };
         let types = self.replicas.entity_types();
         let rank_of = |node| types.steering().rank(node, Some(id));
         // Such a voter has passed a request on, and would pass this group on again.

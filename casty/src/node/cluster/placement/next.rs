@@ -43,7 +43,7 @@ pub(super) struct View<'a> {
     pub(super) reaches: &'a dyn Fn(NodeKey) -> bool,
     /// Returns whether a node has been unreachable for a while.
     pub(super) is_silent: &'a dyn Fn(NodeKey) -> bool,
-    /// Returns whether a node could lead: its program has all entity types, and its disk has room.
+    /// Returns whether a node could lead: its program has all entity types, its disk has room, and its links are fast.
     pub(super) may_lead: &'a dyn Fn(NodeKey) -> bool,
     pub(super) rank: &'a dyn Fn(NodeKey) -> Rank,
 }

@@ -26,7 +26,7 @@ const WINDOW: usize = 1_024;
 /// The largest command, in bytes. The log entry around it is a little larger.
 const COMMAND_BYTES_MAX: usize = crate::raft::COMMAND_BYTES_MAX - 64;
 
-/// How long one attempt may take before it is repeated.
+/// How long one attempt may take before it is repeated, apart from its round trips.
 const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 
 /// How long to wait before the next attempt if there is no leader.
@@ -191,7 +191,9 @@ impl Access {
         message: impl FnOnce(u64) -> MachineMessage,
     ) -> Result<T, CallError> {
         let send = |id| self.copies.send(leader, &message(id));
-        self.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await
+        // The request travels to the leader, which needs up to two round trips of its own.
+        let patience = ATTEMPT_MAX + 3 * self.core.links().round_trip(leader).cautious();
+        self.core.calls().ask(leader, Instant::now() + patience, send).await
     }
 
     /// Assigns the next number to a command.

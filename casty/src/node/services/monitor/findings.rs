@@ -35,6 +35,7 @@ impl Survey<'_> {
         findings.extend(self.look_up_findings());
         findings.extend(self.unreachable_nodes());
         findings.extend(self.cut_findings());
+        findings.extend(self.slow_link_findings());
         findings.extend(self.unfit_nodes());
         findings.extend(self.incomplete_groups());
         findings.extend(self.machines());
@@ -79,6 +80,7 @@ impl Survey<'_> {
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());
         findings.extend(self.certificates());
+        findings.extend(self.slow_link_findings());
         findings
     }
 

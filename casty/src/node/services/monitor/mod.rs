@@ -32,6 +32,7 @@ mod report;
 mod retention;
 pub(crate) mod runs;
 mod secrets;
+mod slow_links;
 pub(crate) mod stuck;
 mod survey;
 pub(crate) mod top;

@@ -12,6 +12,7 @@ use super::Monitoring;
 use super::charts::Sample;
 use super::concerns::Concerns;
 use super::past::Past;
+use super::slow_links::SlowLink;
 use super::traffic::Ranks;
 use super::troubles::Troubles;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
@@ -96,6 +97,7 @@ pub(crate) enum Answer {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notices {
     pub(super) losses: Vec<Loss>,
+    pub(super) slow_links: Vec<SlowLink>,
 }
 
 /// All that a node says about itself.
@@ -174,7 +176,10 @@ impl Monitoring {
             () if self.core.links().supports(node, Capability::Concerns) => Question::Concerns,
             () => Question::Vitals,
         };
-        let (vitals, concerns, troubles) = match self.query(node, question, VITALS_MAX).await? {
+        // A distant node gets more time, but one that is too slow for its cluster must not hold up the report.
+        let round_trip = self.core.links().round_trip(node).usual();
+        let patience = VITALS_MAX + round_trip.min(self.core.host().settings().election_max);
+        let (vitals, concerns, troubles) = match self.query(node, question, patience).await? {
             Answer::Vitals(vitals) => return Some(*vitals),
             Answer::Concerns(vitals, concerns) => (vitals, concerns, Troubles::default()),
             Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
@@ -215,7 +220,10 @@ impl Monitoring {
                 Answer::Troubles(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles())
             }
             Question::Notices => {
-                let notices = Notices { losses: self.entity_types.retention().losses(millis(self.core.env().now())) };
+                let notices = Notices {
+                    losses: self.entity_types.retention().losses(millis(self.core.env().now())),
+                    slow_links: self.slow_links(),
+                };
                 Answer::Notices(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles(), notices)
             }
             Question::Past => self.answer_past(),
@@ -413,7 +421,10 @@ pub(crate) fn samples() -> Vec<Query> {
         variants: [((GroupId(3), 7), [(2, Default::default())].into())].into(),
         ..Troubles::default()
     };
-    let notices = Notices { losses: vec![Loss { flow: "Pay".to_owned(), until: 300, ..Loss::default() }] };
+    let notices = Notices {
+        losses: vec![Loss { flow: "Pay".to_owned(), until: 300, ..Loss::default() }],
+        slow_links: vec![SlowLink { to: NodeKey(300), round_trip_ms: 300, is_avoided: true }],
+    };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),

@@ -1,0 +1,96 @@
+//! A network in memory with an adjustable round trip between any two nodes.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use casty::cluster::{Listener, Net, Stream};
+use casty::testkit::MemoryNet;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+/// Returns the round trip between two nodes, in milliseconds.
+type RoundTrips = Box<dyn Fn(usize, usize) -> u64 + Send + Sync>;
+
+#[derive(Clone)]
+pub(super) struct Delays {
+    memory: Arc<MemoryNet>,
+    round_trips: watch::Sender<RoundTrips>,
+}
+
+/// The network as one node sees it.
+struct DelayedNet {
+    delays: Delays,
+    node: usize,
+}
+
+pub(super) fn address(node: usize) -> String {
+    format!("node-{node}:7000")
+}
+
+impl Delays {
+    pub(super) fn new(round_trip: u64) -> Self {
+        Self { memory: Arc::default(), round_trips: watch::Sender::new(Box::new(move |_, _| round_trip)) }
+    }
+
+    pub(super) fn of(&self, node: usize) -> Arc<dyn Net> {
+        Arc::new(DelayedNet { delays: self.clone(), node })
+    }
+
+    /// Gives the chosen links this round trip in milliseconds, and makes all others fast.
+    pub(super) fn set(&self, round_trip: u64, is_chosen: impl Fn(usize, usize) -> bool + Send + Sync + 'static) {
+        let between = move |a, b| if is_chosen(a, b) || is_chosen(b, a) { round_trip } else { 2 };
+        drop(self.round_trips.send_replace(Box::new(between)));
+    }
+
+    fn round_trip(&self, (a, b): (usize, usize)) -> Duration {
+        Duration::from_millis(self.round_trips.borrow()(a, b))
+    }
+
+    /// Forwards one direction of a connection.
+    async fn forward(self, link: (usize, usize), mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
+        let (sent, mut in_flight) = mpsc::unbounded_channel();
+        let send = async move {
+            let mut bytes = Vec::with_capacity(4_096);
+            while from.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
+                _ = sent.send((Instant::now() + self.round_trip(link) / 2, bytes.clone()));
+                bytes.clear();
+            }
+        };
+        let deliver = async {
+            while let Some((due, bytes)) = in_flight.recv().await {
+                sleep_until(due).await;
+                to.write_all(&bytes).await?;
+            }
+            to.shutdown().await
+        };
+        _ = tokio::join!(send, deliver);
+    }
+}
+
+impl Net for DelayedNet {
+    fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
+        self.delays.memory.bind(addr)
+    }
+
+    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        async move {
+            let link = (self.node, (0..10).find(|node| address(*node) == addr).unwrap());
+            // TCP needs a round trip to connect.
+            sleep(self.delays.round_trip(link)).await;
+            let (from_peer, to_peer) = split(self.delays.memory.connect(addr).await?);
+
+            let relay = MemoryNet::default();
+            let mut listener = relay.bind(addr).await?;
+            let stream = relay.connect(addr).await?;
+            let (from_node, to_node) = split(listener.accept().await?.0);
+            tokio::spawn(self.delays.clone().forward(link, from_node, to_peer));
+            tokio::spawn(self.delays.clone().forward(link, from_peer, to_node));
+            Ok(stream)
+        }
+        .boxed()
+    }
+}
