@@ -50,6 +50,14 @@ fn every_promise_holds_in_clusters_of_five_nodes_with_long_faults() {
 }
 
 #[test]
+fn calls_succeed_while_links_stay_slow() {
+    Sim::mixed().lasting(Duration::from_secs(1)).run(0..repetitions(2, 60), |run| {
+        run.mixed();
+        run.slow_links();
+    });
+}
+
+#[test]
 fn every_promise_holds_after_a_fault_of_minutes() {
     run_mixed(&Sim::mixed().lasting(Duration::from_secs(2)).long_fault(), repetitions(2, 40));
 }

@@ -67,6 +67,8 @@ enum Kind {
     Short,
     /// The same, and then a cut or an outage of minutes
     Long,
+    /// Faults of seconds, and then links that stay slow while calls have to succeed
+    Slow,
     /// Only splits, moves, rolling restarts and nodes that leave
     Orderly,
     /// A backup among faults of seconds, and its restore; nodes have disks
@@ -97,6 +99,7 @@ impl Kind {
             6 => Self::Restore,
             7 | 14 => Self::Archive,
             8 => Self::Long,
+            12 => Self::Slow,
             _ => Self::Short,
         }
     }
@@ -217,6 +220,10 @@ impl Options {
         match self.kind_of(seed) {
             Kind::Short => sim.run_one(seed, Scenario::mixed),
             Kind::Long => sim.long_fault().run_one(seed, Scenario::mixed),
+            Kind::Slow => sim.run_one(seed, |scenario| {
+                scenario.mixed();
+                scenario.slow_links();
+            }),
             Kind::Orderly => sim.faults(Faults::orderly()).run_one(seed, Scenario::mixed),
             Kind::Restore => sim.restore().run_one(seed, |scenario| {
                 scenario.mixed();

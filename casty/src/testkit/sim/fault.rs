@@ -220,6 +220,11 @@ pub(super) enum Fault {
         b: usize,
         by: Duration,
     },
+    /// Each round trip between these pairs of nodes takes this much longer.
+    Delay {
+        pairs: Vec<(usize, usize)>,
+        round_trip: Duration,
+    },
     BrokenConnections {
         a: usize,
         b: usize,
@@ -311,6 +316,9 @@ impl fmt::Display for Fault {
                 write!(f, "{kind:?}: no traffic on {}", links.join(" "))
             }
             Self::SlowLink { a, b, by } => write!(f, "traffic between node-{a} and node-{b} takes up to {by:?} longer"),
+            Self::Delay { pairs, round_trip } => {
+                write!(f, "round trips between the nodes {pairs:?} take {round_trip:?}")
+            }
             Self::BrokenConnections { a, b } => write!(f, "connections between node-{a} and node-{b} break"),
             Self::Crash { node, power: false } => write!(f, "node-{node} is killed"),
             Self::Crash { node, power: true } => write!(f, "node-{node} loses power"),

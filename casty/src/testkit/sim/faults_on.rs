@@ -68,7 +68,7 @@ impl ActiveFaults {
             Fault::Pause { node, clock_stops } => hosts[*node].pause(*clock_stops),
             Fault::SlowDisk { node, by } => slow_disk(&hosts[*node], *by),
             Fault::SlowDisks { by } => hosts.iter().zip(by).for_each(|(host, by)| slow_disk(host, *by)),
-            Fault::Cut { .. } | Fault::SlowLink { .. } => {}
+            Fault::Cut { .. } | Fault::SlowLink { .. } | Fault::Delay { .. } => {}
         }
         self.active.push(ActiveFault { fault, until });
         network.set_links(self.links());
@@ -154,6 +154,12 @@ impl ActiveFaults {
                 Fault::SlowLink { a, b, by } => {
                     links.slow(*a, *b, *by);
                     links.slow(*b, *a, *by);
+                }
+                Fault::Delay { pairs, round_trip } => {
+                    for (a, b) in pairs {
+                        links.delay(*a, *b, *round_trip / 2);
+                        links.delay(*b, *a, *round_trip / 2);
+                    }
                 }
                 _ => {}
             }

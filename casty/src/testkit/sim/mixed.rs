@@ -56,6 +56,17 @@ impl Scenario {
         self.finally("each job and its nested ask take effect once", Clerks::check_effects);
     }
 
+    /// Adds links that stay slow after the other faults, and checks that calls succeed on all well-connected nodes
+    /// meanwhile.
+    ///
+    /// The round trips of one node grow to between 0.1 and 8 seconds, at once or gradually. In some runs, those of all
+    /// nodes grow to at most 150 ms instead. The other clients end a second after the links begin to slow down.
+    pub fn slow_links(&mut self) {
+        self.client(workload::steady_calls::start);
+        let invariant = "calls succeed while a well-connected majority exists";
+        self.while_slow = Some(Check::new(invariant, workload::steady_calls::check));
+    }
+
     /// Adds a rush of orders through a ring of entities, each of which posts to the next one. All accepted orders must finish, and without
     /// a failure, no handler may run twice. The nodes get a low limit of waiting posts, so that some hundred orders reach it.
     pub fn rush(&mut self) {

@@ -21,6 +21,8 @@ pub struct Scenario {
     pub(super) clients: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) always: Vec<Box<dyn Invariant>>,
     pub(super) finally: Vec<Check>,
+    /// If this is set, the run ends with links that stay slow, and each well-connected node runs the check meanwhile.
+    pub(super) while_slow: Option<Check>,
     /// The first program of the nodes, and those that are rolled out after it.
     pub(super) programs: Vec<Program>,
     /// Whether the cluster begins at an earlier level.
@@ -53,6 +55,7 @@ impl Scenario {
             clients,
             always: invariants::of_every_cluster(),
             finally,
+            while_slow: None,
             programs,
             upgrades,
         }

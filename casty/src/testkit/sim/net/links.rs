@@ -21,6 +21,8 @@ const STRAGGLING_MS: std::ops::RangeInclusive<u64> = 5..=60;
 pub(in crate::testkit::sim) struct Links {
     cut: BTreeSet<(Host, Host)>,
     slow: StableMap<(Host, Host), Duration>,
+    /// The constant extra latency of single links.
+    delays: StableMap<(Host, Host), Duration>,
     /// The extra latency of all links.
     distance: Duration,
 }
@@ -42,6 +44,11 @@ impl Links {
         *slow = by.max(*slow);
     }
 
+    /// Makes each delivery on a link take exactly `by` longer.
+    pub(in crate::testkit::sim) fn delay(&mut self, from: Host, to: Host, by: Duration) {
+        self.delays.insert((from, to), by);
+    }
+
     /// Whether a link delivers anything.
     pub(super) fn is_open(&self, from: Host, to: Host) -> bool {
         !self.cut.contains(&(from, to))
@@ -54,6 +61,7 @@ impl Links {
             false => Duration::from_micros(rng.random_range(LATENCY_US)),
         };
         let slow = self.slow.get(&(from, to)).map_or(Duration::ZERO, |most| most.mul_f64(rng.random()));
-        usual + slow + self.distance
+        let delay = self.delays.get(&(from, to)).copied().unwrap_or_default();
+        usual + slow + delay + self.distance
     }
 }

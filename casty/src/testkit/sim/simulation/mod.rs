@@ -2,6 +2,7 @@
 //! Faults begin between two steps.
 
 mod conditions;
+mod slow_links;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -214,6 +215,9 @@ impl Simulation {
             self.restore(sim)?;
         }
         self.finish_rollouts(sim)?;
+        if let Some(check) = self.scenario.while_slow.take() {
+            self.run_slow_links(sim, &check)?;
+        }
         if let Some(long_fault) = self.long_fault.take() {
             self.run_long_fault(sim, long_fault)?;
         }
