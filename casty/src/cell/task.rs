@@ -464,9 +464,15 @@ impl CellTask {
             return Err(Unrecorded::failed(OPERATION_IN_READ));
         }
         let reply = match reply {
-            Some(SinkReply::Value(reply)) if self.asker == Asker::FlowCall => {
+            Some(reply) if self.asker == Asker::FlowCall => {
+                let reply = match &reply {
+                    SinkReply::Value(reply) => Ok(&reply[..]),
+                    SinkReply::TooDeep => Err(Refusal::TooDeep { what: Payload::Reply }),
+                    SinkReply::Unsupported(error) => Err(Refusal::to_encode(Payload::Reply, error)),
+                    _ => Err(Refusal::other("cannot encode the reply")),
+                };
                 let now = self.shared.env.now();
-                self.ledger().answer_call(&reply, error.as_ref().map(|error| &*error.text), now)?;
+                self.ledger().answer_call(reply, error.as_ref().map(|error| &*error.text), now)?;
                 Vec::new()
             }
             // A runner drops the reply, so it need not be one that can be sent.

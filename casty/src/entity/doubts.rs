@@ -5,6 +5,7 @@ use crate::actor::registration::Registration;
 use crate::base::{label, line};
 use crate::cell::EntityType;
 use crate::codec::{Format, Use};
+use crate::ledger::FlowOf;
 
 /// Logs the warnings for an entity type. They do not prevent its start, because a program may never store or send such a value.
 pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
@@ -23,12 +24,45 @@ pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
             tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), parts = %line(&unknown), "parts of a stored type are unknown, so an edit of them is not noticed; raise the version of the state with each edit");
         }
     }
+
+    for flow in flows_of(actor) {
+        warn_of_values(entity_type, flow);
+    }
+}
+
+fn flows_of(actor: &Registration) -> &'static [FlowOf] {
+    actor.entity.or(actor.stateless).map_or(&[], EntityType::flows)
+}
+
+/// Warns of the steps and the outcome of a flow whose values may leave a run stuck.
+fn warn_of_values(entity_type: &str, flow: &FlowOf) {
+    let warn = |part: &str, format: &Format| {
+        if let Some(why) = format.flaw(Use::Stored) {
+            tracing::warn!(
+                entity_type = %label(&entity_type),
+                flow = %label(&flow.method),
+                part = %line(&part),
+                why = %line(&why),
+                "a flow has values that would not read back; a run that gets one will be stuck"
+            );
+        }
+    };
+
+    for (position, format) in flow.formats() {
+        let step = flow.steps[position];
+        // A message decides how its reply is encoded, so the type that handles it warns of that reply.
+        if !matches!(step.split_once(' '), Some(("call" | "calls", _))) {
+            warn(&format!("the step `{step}`"), format);
+        }
+    }
+    if let Some(shape) = flow.outcome {
+        warn("its outcome", Format::of(shape));
+    }
 }
 
 /// Fails if a `#[flow]` has a hash table in an argument or in the value of a step. Its replays would see the entries in other orders.
 pub(crate) fn check_flows(entity_type: &str, actor: &Registration) -> Result<(), EntityTypeError> {
-    let flows = actor.entity.or(actor.stateless).map_or(&[][..], EntityType::flows);
-    for flow in flows.iter().filter(|flow| flow.rules.is_some()) {
+    for flow in flows_of(actor).iter().filter(|flow| flow.rules.is_some()) {
         let message = actor.messages.iter().filter(|message| message.tag == flow.tag);
         let arguments = message.map(|message| ("its arguments".to_owned(), Format::of(message.shape)));
         let values =

@@ -489,7 +489,7 @@ impl Ledger {
         Ok(match change {
             None => committed()?,
             Some(Change::Put { due, content }) => {
-                Some(Seen { number: None, due, failures: 0, is_suspect: false, content })
+                Some(Seen { number: None, due, failures: 0, is_suspect: false, is_held: false, content })
             }
             Some(Change::Amended(content)) => committed()?.map(|row| Seen { content, ..row }),
             Some(Change::Removed) => None,

@@ -42,6 +42,8 @@ pub struct FlowOf {
     pub(crate) steps: &'static [&'static str],
     /// Finds the types of their values. Only a `#[flow]` can.
     pub(crate) types: fn(&mut StepTypes),
+    /// Returns the shape of its outcome. Only a `#[flow]` stores that.
+    pub(crate) outcome: Option<fn() -> Shape>,
 }
 
 /// The types of the values of a flow's steps. Each has its position among the listed steps, unless it cannot be stored.

@@ -117,6 +117,8 @@ pub(crate) struct Seen {
     pub(crate) failures: u16,
     /// Whether an attempt may have crashed a node.
     pub(crate) is_suspect: bool,
+    /// Whether it is a run that waits for an operator. Putting its row would release it, so others only amend the row.
+    pub(crate) is_held: bool,
     pub(crate) content: Bytes,
 }
 

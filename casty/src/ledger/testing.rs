@@ -43,6 +43,7 @@ const fn flow(name: &'static str, method: &'static str, rules: Option<RunRules>)
         method,
         steps: &["await steps"],
         types: |_| (),
+        outcome: None,
     }
 }
 
@@ -168,6 +169,7 @@ impl Rows for Table {
             due,
             failures: 0,
             is_suspect: false,
+            is_held: false,
             content,
         }))
     }

@@ -143,8 +143,8 @@ async fn an_attempt_that_a_restart_has_hurried_is_no_failure() {
 }
 
 #[tokio::test]
-async fn a_value_that_cannot_be_stored_is_fetched_again_only_after_a_retry_or_a_restart() {
-    let stage = Stage::playing([Do::Fetch(2 << 20)]).await;
+async fn a_value_that_cannot_be_stored_is_fetched_again_only_after_a_retry() {
+    let stage = Stage::playing([take("till", 1), Do::Fetch(2 << 20)]).await;
     let attempts_after_a_day = async || {
         assert!(stage.cluster.try_advance(24 * HOUR).await.is_err());
         stage.world.attempts.lock().len()
@@ -155,7 +155,15 @@ async fn a_value_that_cannot_be_stored_is_fetched_again_only_after_a_retry_or_a_
     stuck.retry().await.unwrap();
     assert_eq!(attempts_after_a_day().await, 2);
     stage.cluster.restart().await;
-    assert_eq!(attempts_after_a_day().await, 3);
+    assert_eq!(attempts_after_a_day().await, 2);
+
+    // A delete waits for the operator too.
+    stage.ann.vanish().await.unwrap();
+    assert_eq!(attempts_after_a_day().await, 2);
+    assert_eq!(stage.till("till").await, ["take 1"]);
+    stage.stuck_flow().await.retry().await.unwrap();
+    stage.cluster.settle().await;
+    assert_eq!(stage.till("till").await, ["take 1", "give back 1"]);
 }
 
 #[tokio::test]

@@ -92,7 +92,7 @@ fn flows(model: &Model) -> Option<TokenStream> {
                 let function = Self::#ident(#casty::FlowInput::Describe(types));
                 #casty::describe_flow(function)
             });
-            quote!(.rules(#casty::RunRules { #rules }, |types| #types))
+            quote!(.rules(#casty::RunRules { #rules }, |types| #types).outcome::<Self, #message>())
         });
             let method = syn::ext::IdentExt::unraw(ident).to_string();
             Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method) #rules))

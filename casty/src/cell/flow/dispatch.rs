@@ -26,6 +26,7 @@ impl FlowOf {
             method: "",
             steps,
             types: no_types,
+            outcome: None,
         }
     }
 
@@ -37,6 +38,11 @@ impl FlowOf {
     /// Makes it a `#[flow]`.
     pub const fn rules(self, rules: RunRules, types: fn(&mut StepTypes)) -> Self {
         Self { rules: Some(rules), types, ..self }
+    }
+
+    /// Adds the type that a `#[flow]` returns.
+    pub const fn outcome<A: HandlesFlow<M>, M>(self) -> Self {
+        Self { outcome: Some(Shape::of_written::<A::Output>), ..self }
     }
 }
 

@@ -10,8 +10,10 @@ mod run;
 mod steps;
 mod types;
 
+use std::any::type_name;
 use std::fmt;
 use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -28,7 +30,7 @@ pub use self::run::{AttemptStep, AttemptUndo, CallStep, Run};
 pub use self::steps::{Call, IntoStep, Step, await_step, in_order};
 pub use self::types::{FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
 use crate::actor::reminders::Addressee;
-use crate::actor::{Actor, Ctx, ReplyCodec, WireMessage, WireReply};
+use crate::actor::{Actor, Ctx, Failure, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};
 use crate::codec::{EncodeError, Format, Shape, Use, buffer, decode};
 use crate::ledger::{Attempt, Attempted, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
@@ -159,10 +161,17 @@ fn encoded<T: Serialize, E: fmt::Display>(
     future: impl Future<Output = Result<T, E>> + Send + 'static,
 ) -> BoxFuture<'static, Attempted> {
     let encode = move |result| match result {
-        Ok(value) => Ok(encode_value(format, &value)),
+        Ok(value) => Ok(without_panic(type_name::<T>(), &|| encode_value(format, &value))),
         Err(error) => Err(Refusal::other(line(&error))),
     };
     future.map(encode).boxed()
+}
+
+/// Turns a panic in a value's `Serialize` or `Deserialize` into an error. It must not count as a failed attempt.
+fn without_panic(of: &'static str, encode: &dyn Fn() -> Result<Vec<u8>, EncodeError>) -> Result<Vec<u8>, EncodeError> {
+    catch_unwind(AssertUnwindSafe(encode)).unwrap_or_else(|panic| {
+        Err(EncodeError::new(of, format!("it panicked: {}", line(&Failure::from_panic(panic).reason))))
+    })
 }
 
 fn encode_value<T: Serialize>(format: &Format, value: &T) -> Result<Vec<u8>, EncodeError> {

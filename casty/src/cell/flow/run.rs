@@ -71,6 +71,9 @@ impl<A: Actor> Run<'_, A> {
     ///
     /// Without [`undo_with`](AttemptStep::undo_with) or [`undo_nothing`](AttemptStep::undo_nothing), the run can be cancelled only by force
     /// once this step has begun. [`stuck`](crate::cluster::Entities::stuck) lists the run when the step has failed for a minute.
+    ///
+    /// If the `Ok` value [cannot be stored](crate::guide::flows#values-that-cannot-be-stored), the run waits for an
+    /// operator.
     pub fn attempt<T, E, F>(&mut self, name: &str, retry: Retry, call: impl Fn(Attempt) -> F) -> AttemptStep<'_, T>
     where
         T: Serialize + DeserializeOwned,

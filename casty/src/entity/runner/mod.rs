@@ -148,6 +148,7 @@ impl Rows for Shared {
             due: row.timing.due,
             failures: row.timing.failed,
             is_suspect: row.timing.lost > 0,
+            is_held: row.timing.is_held(),
             content: row.content,
         }))
     }

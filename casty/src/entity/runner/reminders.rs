@@ -50,20 +50,11 @@ pub(super) struct Reminders {
     cuts: BTreeSet<(u64, Vec<u8>)>,
     /// The futures of steps that have just been opened, each with the content of its row. Such a firing needs no handler.
     offers: StableMap<RowName, (Bytes, Completing)>,
-    /// The runs whose next attempt is no ordinary one, while they keep failing.
-    exceptions: StableMap<RowName, Exception>,
+    /// The runs that are tried before the delay of this timing has ended. If that fails too, it does not count.
+    hurried: StableMap<RowName, Timing>,
     sweep: Sweep,
     review: Review,
     controls: Arc<Controls>,
-}
-
-#[derive(Clone, Copy)]
-enum Exception {
-    /// Another system has answered its step with a value that cannot be stored. That may cost money each time, so the run is not
-    /// tried again with this timing.
-    Held(Timing),
-    /// It is tried before the delay of this timing has ended. If that fails too, it does not count.
-    Hurried(Timing),
 }
 
 /// The reminders of one entity type.
@@ -133,7 +124,7 @@ impl Reminders {
             waiting: BTreeSet::new(),
             cuts: BTreeSet::new(),
             offers: StableMap::default(),
-            exceptions: StableMap::default(),
+            hurried: StableMap::default(),
             sweep: Sweep::default(),
             review: Review::default(),
             controls: Arc::default(),
@@ -222,7 +213,7 @@ impl Reminders {
             self.review.begin(self.turns.iter().copied());
         }
         let swept = self.sweep.run(turn, &mut |row, before| {
-            self.exceptions.entry(row).or_insert(Exception::Hurried(before));
+            self.hurried.entry(row).or_insert(before);
         })?;
         Ok([due, waited, swept, self.review.run(turn)?].into_iter().flatten().min())
     }
@@ -230,13 +221,6 @@ impl Reminders {
     /// Makes the reminders due whose last attempt has failed.
     pub(super) fn hurry(&mut self, turn: &Turn<'_>) {
         self.sweep.hurry(turn);
-        self.exceptions.retain(|row, exception| {
-            let Exception::Held(timing) = exception else { return true };
-            if let Some(lane) = self.lanes.get_mut(&row.entity_type) {
-                lane.agenda.add(row, *timing);
-            }
-            false
-        });
     }
 
     /// Takes other pauses. Firings that have begun continue.
@@ -347,7 +331,7 @@ impl Reminders {
             if self.firings.contains_key(&due.row) {
                 continue;
             }
-            if matches!(self.exceptions.get(&due.row), Some(Exception::Held(_))) {
+            if due.timing.is_held() {
                 continue;
             }
             let Some(stored) = due.read(turn.table)? else { continue };
@@ -368,7 +352,7 @@ impl Reminders {
                         continue;
                     }
                     Ahead::Fails(why) => {
-                        let hurried = self.exceptions.remove(&row);
+                        let hurried = self.hurried.remove(&row);
                         delay(&row, &stored, Failed::answered(why.to_string()), hurried, turn);
                         continue;
                     }
@@ -423,13 +407,9 @@ impl Reminders {
             Some(timing) => self.lane(row.entity_type).agenda.add(row, timing),
             None => drop(self.offers.remove(row)),
         }
-        if let Some(exception) = self.exceptions.get_mut(row) {
-            match (exception, timing.filter(|timing| timing.failed > 0)) {
-                // An operator has retried the run, or it has come further.
-                (_, None) => _ = self.exceptions.remove(row),
-                (Exception::Held(held), Some(timing)) => *held = timing,
-                (Exception::Hurried(_), Some(_)) => {}
-            }
+        if timing.is_none_or(|timing| timing.failed == 0) && !self.hurried.is_empty() {
+            // An operator has retried the run, or it has come further.
+            self.hurried.remove(row);
         }
         // In the other phases, an answer or a commit is still to come.
         if let Some(Firing { number, phase: Phase::Running { .. } | Phase::Waiting(_), .. }) = self.firings.get(row) {
@@ -506,13 +486,8 @@ impl Reminders {
                 return Ok(());
             }
         };
-        let is_running = matches!(firing.phase, Phase::Running { .. });
         let mut fail = |failure: Failed| {
-            let is_held = is_running && failure.outlook == Outlook::Final;
-            let timing = delay(row, &stored, failure, self.exceptions.remove(row), turn);
-            if is_held {
-                self.exceptions.insert(row.clone(), Exception::Held(timing));
-            }
+            let timing = delay(row, &stored, failure, self.hurried.remove(row), turn);
             firing.phase = Phase::Moving(timing);
             firing.unmarked = None;
         };
@@ -592,16 +567,10 @@ fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>)
 }
 
 /// Delays a row after a failed attempt, and returns its new timing.
-fn delay(
-    row: &RowName,
-    stored: &EntityRow,
-    failure: Failed,
-    exception: Option<Exception>,
-    turn: &mut Turn<'_>,
-) -> Timing {
-    if let Some(Exception::Hurried(before)) = exception
+fn delay(row: &RowName, stored: &EntityRow, failure: Failed, hurried: Option<Timing>, turn: &mut Turn<'_>) -> Timing {
+    if let Some(before) = hurried
         && before.due > turn.now
-        && failure.outlook != Outlook::Lost
+        && !matches!(failure.outlook, Outlook::Lost | Outlook::Held)
     {
         // Its earlier time may come from a clock that was ahead.
         let timing = Timing { due: before.due.min(turn.now + longest_delay(before)), ..before };
@@ -612,8 +581,8 @@ fn delay(
     if let Ok(Some(run)) = RunRow::of(&stored.content) {
         // Its deadline ends a run also while that is stuck.
         latest = run.course().and_then(|course| course.deadline).filter(|time| *time > turn.now).unwrap_or(latest);
-        let is_patient =
-            run.open.as_ref().is_some_and(|open| open.kind == Kind::Run) && failure.outlook != Outlook::Final;
+        let is_patient = run.open.as_ref().is_some_and(|open| open.kind == Kind::Run)
+            && !matches!(failure.outlook, Outlook::Final | Outlook::Held);
         let failures = if is_patient { STUCK_FAILURES } else { 1 };
         if stored.timing.failed == failures - 1 {
             turn.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));

@@ -276,7 +276,7 @@ impl Task {
         spawn_boxed(future.map(move |ended| {
             let result = match ended {
                 Ok(Ok(Ok(message))) => Ok(message),
-                Ok(Ok(Err(why))) if why.is_unstorable_value() => Err(Failed::for_good(why.to_string())),
+                Ok(Ok(Err(why))) if why.is_unstorable_value() => Err(Failed::held(why.to_string())),
                 Ok(Ok(Err(why))) => Err(Failed::answered(why.to_string())),
                 Ok(Err(panic)) => {
                     Err(Failed::answered(format!("its future has panicked: {}", Failure::from_panic(panic).reason)))

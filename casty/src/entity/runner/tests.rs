@@ -42,6 +42,7 @@ static FLOWS: [FlowOf; 1] = [FlowOf {
     method: "m",
     steps: &["await step"],
     types: |_| (),
+    outcome: None,
 }];
 
 struct Test {

@@ -117,6 +117,8 @@ pub(super) enum Outlook {
     MaySucceed,
     /// It fails too, unless the program changes.
     Final,
+    /// Only an operator may order it, so the row is [held](Timing::is_held).
+    Held,
     /// No answer has arrived, so the attempt may have crashed a node.
     Lost,
 }
@@ -132,6 +134,10 @@ impl Failed {
 
     pub(super) fn for_good(why: String) -> Self {
         Self { why, outlook: Outlook::Final }
+    }
+
+    pub(super) fn held(why: String) -> Self {
+        Self { why, outlook: Outlook::Held }
     }
 }
 
@@ -237,11 +243,11 @@ impl<'a> Turn<'a> {
             self.first_failures.push(row.entity_type);
         }
         let due = latest.min(self.now + failure_delay(failed));
-        let timing = if outlook == Outlook::Lost {
+        let timing = match outlook {
             // The attempt may have crashed a node, so the row keeps the delay of its mark, if it has one.
-            Timing { due: due.max(before.due), failed, lost: before.lost.max(1) }
-        } else {
-            Timing { due, failed, lost: 0 }
+            Outlook::Lost => Timing { due: due.max(before.due), failed, lost: before.lost.max(1) },
+            Outlook::Held => Timing { due: Timing::HELD, failed, lost: 0 },
+            Outlook::MaySucceed | Outlook::Final => Timing { due, failed, lost: 0 },
         };
         self.delay(row, number, timing, why);
         timing

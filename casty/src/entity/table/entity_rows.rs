@@ -48,6 +48,19 @@ pub(crate) struct Timing {
     pub(crate) lost: u16,
 }
 
+impl Timing {
+    /// The time of a run that is [held](Self::is_held). Any other failure moves its row into the future.
+    pub(crate) const HELD: u64 = 0;
+
+    /// Returns whether a run waits for an operator, because another system answered its step with a value that cannot
+    /// be stored. Repeating that step may cost money, and undoing the earlier ones may create some.
+    ///
+    /// This needs no level, because earlier releases see an ordinary row that is late.
+    pub(crate) fn is_held(self) -> bool {
+        self.due == Self::HELD && self.failed > 0
+    }
+}
+
 /// The value of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EntityRow {

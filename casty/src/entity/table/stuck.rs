@@ -88,6 +88,7 @@ fn is_excused(row: &EntityRow, now: u64) -> bool {
     let is_long_ago = |time: u64| time.saturating_add(STUCK_AFTER.as_millis() as u64) < now;
     let has_failed_for_long = match row.timing.failed {
         0 => false,
+        _ if row.timing.is_held() => true,
         // The first attempt may have been long and healthy.
         1 => is_long_ago(row.timing.due),
         _ => is_long_ago(open.since),

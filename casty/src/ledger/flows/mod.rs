@@ -331,7 +331,12 @@ impl Ledger {
     }
 
     /// Has the record of the running handler post its reply to the flow that has called it. `error` is the text of an `Err`.
-    pub(crate) fn answer_call(&mut self, reply: &[u8], error: Option<&str>, now: SystemTime) -> Result<(), Refusal> {
+    pub(crate) fn answer_call(
+        &mut self,
+        reply: Result<&[u8], Refusal>,
+        error: Option<&str>,
+        now: SystemTime,
+    ) -> Result<(), Refusal> {
         let Some(Trigger::Post(_, Some(called))) = self.trigger() else {
             debug_assert!(false, "no flow has called the handler");
             return Ok(());
@@ -340,8 +345,15 @@ impl Ledger {
         let (schema, value) = if called.is_undo {
             ("", &[][..])
         } else {
-            Refusal::check_size(Payload::Reply, reply.len(), Limits::at(self.group.level()).value_bytes)?;
-            (self.handlers.schema_of_reply(called.tag, reply)?, reply)
+            let checked = reply.and_then(|reply| {
+                Refusal::check_size(Payload::Reply, reply.len(), Limits::at(self.group.level()).value_bytes)?;
+                Ok((self.handlers.schema_of_reply(called.tag, reply)?, reply))
+            });
+            match checked {
+                // A final refusal would cancel the run of a `#[flow]`, although its step has not failed.
+                Err(why) if called.caller.step.key().is_some() => return Err(FlowFault::UnstorableReply(why).into()),
+                checked => checked?,
+            }
         };
         let step = called.caller.step.clone();
         let answer = match error {

@@ -77,7 +77,7 @@ impl Play {
                 let call = stage.group.table.0.lock().posts.pop_front().unwrap();
                 let mut target = Stage::new();
                 assert_eq!(target.judge(post_guard(1, call.message)), "Pay for FlowCall");
-                target.ledger.answer_call(&[1], None, target.now).unwrap();
+                target.ledger.answer_call(Ok(&[1]), None, target.now).unwrap();
                 target.play(&[(Input::RecordUndone, "handled 1, post answer to ann"), (Input::Commit, "")]);
                 let answer = target.group.table.0.lock().posts.pop_front().unwrap();
                 self.delivered += 1;

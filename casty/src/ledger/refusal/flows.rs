@@ -51,7 +51,7 @@ pub(crate) enum FlowFault {
          each other, cancel one of the runs; otherwise raise `at_once`"
     )]
     ChildrenWait { step: String },
-    #[error("the run has no room for the replies to {step}, so no further item begins; only a forced cancel ends it")]
+    #[error("the run has no room for the replies to {step}, so no further item begins; cancel it, if need be by force")]
     RepliesTooLarge { step: String },
     #[error(
         "the flow `{flow}` of version {version} no longer has the step {step}, in which the run waits; deploy a function that has it, or \
@@ -95,9 +95,12 @@ pub(crate) enum FlowFault {
     #[error("the step {step} has failed: {cause}")]
     StepFailed { step: String, cause: StepFault },
     #[error(
-        "the step {step} has succeeded, but its value cannot be stored: {cause}; it is made again only after a deploy, a restart or a retry"
+        "the step {step} has succeeded, but its value cannot be stored, so the run waits for an operator; deploy a \
+         fix and repeat the step with `casty stuck retry`, or cancel the run: {cause}"
     )]
     Unstorable { step: String, cause: StepFault },
+    #[error("the handler is rolled back until a deploy lets the calling flow store its reply: {0}")]
+    UnstorableReply(Refusal),
     #[error("the flow `{flow}` awaits a future that is no step; put it into `flow.attempt` or `flow.run`")]
     AwaitsNoStep { flow: String },
     #[error("the flow `{flow}` has not awaited one of its steps; add `.await`")]
@@ -130,8 +133,6 @@ pub(crate) enum StepFault {
          function of the flow, and otherwise cancel the run"
     )]
     TwinOfAdded,
-    #[error("the replies to its fan-out would let the run exceed {max} bytes")]
-    RepliesTooLarge { max: u64 },
     #[error(
         "a child of the same flow in the same entity could wait for the turn of its parent; use a loop, or another flow"
     )]
@@ -144,8 +145,6 @@ pub(crate) enum StepFault {
         "its value has a hash table, whose order differs in each replay, in {place}; use a `BTreeMap` or a `BTreeSet`"
     )]
     HashTable { place: String },
-    #[error("it has succeeded, but its value cannot be stored: {0}")]
-    Unstorable(Box<Self>),
     #[error("its undo is refused: {0}")]
     Undo(Box<Self>),
     #[error(transparent)]
@@ -159,8 +158,8 @@ impl StepFault {
     /// Returns whether the step would be refused in any state of its entity and its cluster.
     pub(crate) fn is_final(&self) -> bool {
         match self {
-            Self::ValueTooLarge { .. } | Self::Unstorable(_) | Self::OwnChild => true,
-            Self::TooManyItems { .. } | Self::ItemsTooLarge { .. } | Self::RepliesTooLarge { .. } => true,
+            Self::ValueTooLarge { .. } | Self::OwnChild => true,
+            Self::TooManyItems { .. } | Self::ItemsTooLarge { .. } => true,
             Self::Undo(cause) => cause.is_final(),
             Self::Refused(why) => matches!(
                 why,

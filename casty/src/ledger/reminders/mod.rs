@@ -105,8 +105,9 @@ impl Ledger {
             }
             let (firing, open) = row.reminder()?;
             let next = open.and_then(|open| open.next);
+            let due = if row.is_held { firing.planned } else { row.due };
             // A new setting waits for the open firing. That is the later one if the time of the cluster has gone back.
-            reminders.push((name, next.map_or(row.due, |next| next.planned.max(firing.planned))));
+            reminders.push((name, next.map_or(due, |next| next.planned.max(firing.planned))));
         }
         Ok(reminders)
     }
@@ -226,7 +227,7 @@ impl Ledger {
             match row.run()? {
                 Some(run) if run.is_forgotten() => return Ok(false),
                 // A run has to post its undos, so it keeps its row.
-                Some(run) => self.stop_run(name, run, Stop::Forgotten, None, now),
+                Some(run) => self.stop_run(name, run, Stop::Forgotten, None, now)?,
                 None => self.push(Operation::forget(name)),
             }
         }
@@ -247,7 +248,7 @@ impl Ledger {
                 continue;
             }
             match self.row_in(&*table, Space::Reminders, &name)?.map_or(Ok(None), |row| row.run())? {
-                Some(run) => self.stop_run(&name, run, Stop::Deleted, None, now),
+                Some(run) => self.stop_run(&name, run, Stop::Deleted, None, now)?,
                 None => self.push(Operation::forget(name)),
             }
         }

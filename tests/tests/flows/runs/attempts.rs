@@ -54,8 +54,10 @@ async fn a_panic_is_a_failure_and_a_value_that_cannot_be_stored_is_not_fetched_a
     let shop = Shop::open().await;
     let error = shop.outcome(shop.begin([Do::Panic]).await).await.unwrap().unwrap_err();
     assert!(error.contains("after attempt 2: it has panicked: the client has a bug"), "{error}");
-    let error = shop.outcome(shop.begin([Do::Fetch(2 << 20)]).await).await.unwrap().unwrap_err();
-    assert!(error.contains("after attempt 1") && error.contains("bytes"), "{error}");
+    shop.begin([Do::Fetch(2 << 20)]).await;
+    shop.pass(HOUR).await;
+    let stuck = shop.orders.stuck().await.unwrap().remove(0);
+    assert!(stuck.reason().contains("bytes"), "{stuck}");
     assert_eq!(shop.cards.attempts.lock().len(), 1);
 }
 

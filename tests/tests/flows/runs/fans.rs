@@ -307,7 +307,7 @@ async fn an_undo_that_fails_blocks_no_other_item_and_is_repeated_until_it_succee
 }
 
 #[tokio::test]
-async fn a_fan_out_beyond_its_limits_cancels_its_run_and_says_why() {
+async fn a_fan_out_beyond_its_limits_is_cancelled_or_stuck_and_says_why() {
     let theatre = Theatre::open().await;
     let reason = |cancelled: Cancelled| match cancelled.cause {
         CancelCause::Refused(reason) => reason,
@@ -316,8 +316,9 @@ async fn a_fan_out_beyond_its_limits_cancels_its_run_and_says_why() {
     let run = theatre.show.fill(prices([1; 10_001]), 100, SECOND, Then::Return).await.unwrap();
     assert!(reason(theatre.outcome(run).await.unwrap_err()).contains("10001 items"));
     assert_eq!(theatre.notes(1).await, [""]);
-    let run = theatre.show.look(20, 900_000).await.unwrap();
-    assert!(reason(theatre.outcome(run).await.unwrap_err()).contains("the replies"));
+    theatre.show.look(20, 900_000).await.unwrap();
+    sleep(2 * SECOND).await;
+    assert!(theatre.shows.stuck().await.unwrap()[0].reason().contains("no room for the replies"));
 }
 
 #[tokio::test]
@@ -326,6 +327,13 @@ async fn each_item_is_undone_also_if_the_replies_or_the_undos_are_large() {
     for (pictures, bytes, undo_bytes) in [(200, 1, 25_000), (1, 1, (1 << 20) - 8), (20, 1_000_000, 1)] {
         let theatre = Theatre::open().await;
         let run = theatre.show.exhibit(pictures, bytes, undo_bytes).await.unwrap();
+        if bytes > 1 {
+            // The items have succeeded, so a lack of room does not undo them.
+            sleep(2 * SECOND).await;
+            assert_eq!(theatre.notes(1).await, [""]);
+            assert!(theatre.shows.stuck().await.unwrap()[0].reason().contains("no room for the replies"));
+            theatre.shows.cancel("ann", run).await.unwrap();
+        }
         let outcome = theatre.outcome(run).await;
         assert!(outcome.as_ref().map_or_else(|cancelled| cancelled.left.is_empty(), Result::is_err), "{outcome:?}");
         let frames = theatre.seats.entity("0").history().await.unwrap();

@@ -13,6 +13,7 @@ mod outcomes;
 mod pauses;
 mod rates;
 mod schedules;
+mod unstorable;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -8,7 +8,7 @@ use crate::ledger::flows::replay::Halt;
 use crate::ledger::flows::{Entry, Form, Kind, Polled, Replay, Resumed, RunEvent, RunRow, StepName, Stop};
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{
-    Action, Fate, Ledger, Operation, Refusal, Route, Seed, StoredMessage, StoredReminder, When, millis,
+    Action, Fate, Ledger, Operation, Refusal, Route, Seed, Space, StoredMessage, StoredReminder, When, millis,
 };
 
 /// A run that has ended, and whose result goes to `then`.
@@ -128,19 +128,21 @@ impl Ledger {
         stop: Stop,
         next: Option<StoredReminder>,
         now: SystemTime,
-    ) {
+    ) -> Result<(), Refusal> {
+        let is_held = self.row(Space::Reminders, name)?.is_some_and(|row| row.is_held);
         let was_ending = run.stops_in_open_step();
         run.stop = run.stop.max(Some(stop));
         run.next = next;
         let is_firing = self.flow_firing().is_some_and(|firing| firing.name == name);
         // A run between two steps may have failed for long, and may give up now.
-        if !was_ending && run.stops_in_open_step() || run.open.is_none() && !is_firing {
+        if !was_ending && !is_held && run.stops_in_open_step() || run.open.is_none() && !is_firing {
             // The run has to fire now, to post its undos.
             self.draft().own.operations.extend(run.store(name, millis(now)));
         } else {
-            // The row keeps its number, so the future of an open step continues.
+            // The row keeps its number, so the future of an open step continues, and so does a hold.
             self.push(Operation::amend(name, run.pack()));
         }
+        Ok(())
     }
 
     /// Returns whether a run has begun with this message.
@@ -185,7 +187,7 @@ impl Ledger {
             run.next = next;
             self.push(Operation::amend(name, run.pack()));
         } else {
-            self.stop_run(name, run, Stop::Forgotten, next, now);
+            self.stop_run(name, run, Stop::Forgotten, next, now)?;
         }
         Ok(())
     }

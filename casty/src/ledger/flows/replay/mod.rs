@@ -514,22 +514,20 @@ impl Replay {
         self.halt_with(completing.boxed());
     }
 
-    /// Takes the future of an `attempt`, or of its undo. Each of its results is an answer, so the run counts its failures itself.
+    /// Takes the future of an `attempt`, or of its undo. A failure is an answer too, so the run counts them itself.
     pub(crate) fn try_once(&mut self, format: &'static Format, retry: Retry, future: BoxFuture<'static, Attempted>) {
         let step = self.address();
+        let name = self.run.row.open.as_ref().map(|open| open.name.clone()).unwrap_or_default();
         let failures = self.run.row.course().map_or(0, |course| course.tries.failures);
         let retry_in = retry.delay_after(failures.saturating_add(1));
         let limits = self.limits;
-        let completing = future.map(move |attempted| {
-            let failure = match attempted.map(|value| limits.checked(value)) {
-                Ok(Ok(value)) => {
-                    return Ok(StoredMessage::answering(&Answer { step, is_err: false }, format.schema(), &value));
-                }
-                // The other system would give the same answer again, and each call may cost money.
-                Ok(Err(cause)) => Failure::new(&StepFault::Unstorable(Box::new(cause)).to_string(), None),
-                Err(error) => Failure::new(&error.to_string(), retry_in),
-            };
-            Ok(StoredMessage::failing(step, &failure, "", &[]))
+        let completing = future.map(move |attempted| match attempted.map(|value| limits.checked(value)) {
+            Ok(Ok(value)) => Ok(StoredMessage::answering(&Answer { step, is_err: false }, format.schema(), &value)),
+            // The other system has acted, so the flow must not see a failure. The runner holds the run instead.
+            Ok(Err(cause)) => {
+                Err(FlowFault::Unstorable { step: StepName::new(Kind::Attempt, &name).to_string(), cause }.into())
+            }
+            Err(error) => Ok(StoredMessage::failing(step, &Failure::new(&error.to_string(), retry_in), "", &[])),
         });
         self.halt_with(completing.boxed());
     }

@@ -265,20 +265,24 @@ impl Ledger {
         let Some(before) = seen.run()? else { return Ok(()) };
         let mut run = before.clone();
         run.take_cancel(cancel);
-        if run == before {
+        // The cancel of a held run takes effect only when an operator orders it.
+        let releases = seen.is_held && cancel.cause == CancelCause::Operator;
+        if run == before && !releases {
             return Ok(());
         }
+
         // The runner delays a row while it makes an attempt that may have crashed a node.
         let may_be_under_way = seen.due <= now || seen.is_suspect;
+        let cuts_now = if seen.is_held { releases } else { !may_be_under_way };
         match run.order(At::of(&run)) {
             Order::Withdraw if run.fan().is_some() => {
                 self.watch_items(&mut run, now)?;
                 let due = run.due(now);
                 self.draft().own.operations.extend(run.store(name, due));
             }
-            Order::Cut if !may_be_under_way => self.draft().own.operations.extend(run.store(name, now)),
+            Order::Cut if cuts_now => self.draft().own.operations.extend(run.store(name, now)),
             Order::Undo | Order::Stay => self.draft().own.operations.extend(run.store(name, now)),
-            // The row keeps its number and its time, so the future of an attempt continues.
+            // The row keeps its number and its time, so the future of an attempt continues, and so does a hold.
             Order::GoOn | Order::Withdraw | Order::Cut => self.push(Operation::amend(name, run.pack())),
         }
         Ok(())

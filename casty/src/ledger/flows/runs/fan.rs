@@ -13,7 +13,6 @@ use crate::base::stable_hash;
 use crate::codec::{DecodeError, decode, encode};
 use crate::ledger::flows::limits::RUN_BYTES_MAX;
 use crate::ledger::flows::{Entry, Kind, RunRow, StepName};
-use crate::ledger::refusal::StepFault;
 use crate::ledger::{Address, InvocationId, Seed, StoredMessage};
 
 /// The open fan-out of a run.
@@ -248,7 +247,7 @@ impl RunRow {
         is_idle || self.next_item().is_some() || self.has_to_tell()
     }
 
-    /// Returns whether the fan-out can neither go on nor end, because its run is bound and has no room for further replies.
+    /// Returns whether the fan-out can neither go on nor end, because its run has no room for further replies.
     pub(super) fn lacks_room(&self) -> bool {
         self.fan().is_some_and(|fan| fan.is_cut && fan.open.is_empty()) && !self.withdraws()
     }
@@ -279,14 +278,14 @@ impl RunRow {
                 true if decode::<Cancelled>(value)?.left.is_empty() => ItemEnd::Cancelled,
                 true => ItemEnd::InDoubt,
             };
-            self.keep_reply(item, end, &answer.schema, value, now);
+            self.keep_reply(item, end, &answer.schema, value);
         }
         self.end_round(now);
         Ok(())
     }
 
     /// Adds a reply to the transcript. No further item begins if the run has no room for more.
-    fn keep_reply(&mut self, item: u16, end: ItemEnd, schema: &str, value: &[u8], now: u64) {
+    fn keep_reply(&mut self, item: u16, end: ItemEnd, schema: &str, value: &[u8]) {
         // The items that are under way may bring a window of large values.
         let has_room = self.bytes <= 2 * RUN_BYTES_MAX;
         let is_needed = end == ItemEnd::Succeeded && self.course().is_some_and(|course| course.undo == Undo::Function);
@@ -297,12 +296,9 @@ impl RunRow {
             _ => self.add_reply(item, end, "", &[]),
         }
         let is_full = self.bytes > RUN_BYTES_MAX;
-        let Some(Course { fan: Some(fan), bound_by, .. }) = self.course_mut() else { return };
-        if !fan.is_cut && (!has_room || is_full && fan.next < fan.items) {
+        let Some(fan) = self.fan_mut() else { return };
+        if !has_room || is_full && fan.next < fan.items {
             fan.is_cut = true;
-            if bound_by.is_none() {
-                self.refuse(&StepFault::RepliesTooLarge { max: RUN_BYTES_MAX }.to_string(), now);
-            }
         }
     }
 

@@ -72,7 +72,7 @@ impl Retry {
     }
 }
 
-/// The error of an [`attempt`](crate::durable::Run::attempt) that has used up its [`Retry`], or whose value cannot be stored.
+/// The error of an [`attempt`](crate::durable::Run::attempt) that has used up its [`Retry`].
 ///
 /// The other system may have acted all the same. So the undo of the step is made when the run ends, whatever the flow returns.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]

@@ -120,7 +120,7 @@ impl Play {
     fn handle(&mut self, error: Option<&str>) -> String {
         let guard = self.guard_of_post(self.post().unwrap());
         assert!(self.stage.judge(guard).ends_with(" for FlowCall"));
-        self.stage.ledger.answer_call(&[error.is_none().into()], error, self.stage.now).unwrap();
+        self.stage.ledger.answer_call(Ok(&[error.is_none().into()]), error, self.stage.now).unwrap();
         self.commit(Fate::Stays)
     }
 
