@@ -112,7 +112,7 @@ impl<A: Actor> Flow<'_, A> {
     pub fn until(&mut self, name: &str, deadline: When, condition: impl FnOnce(&A) -> bool) -> Step<'_, bool> {
         let step = StepName::new(Kind::Until, name);
         if self.replay.turn(step) == Turn::Due {
-            self.replay.wait(self.ctx.flow_ledger(), step, &deadline, condition(self.actor));
+            self.replay.wait(step, &deadline, condition(self.actor));
         }
         Step::new(self.replay.waited())
     }
@@ -122,7 +122,7 @@ impl<A: Actor> Flow<'_, A> {
     pub fn sleep(&mut self, name: &str, when: When) -> Step<'_, ()> {
         let step = StepName::new(Kind::Sleep, name);
         if self.replay.turn(step) == Turn::Due {
-            self.replay.wait(self.ctx.flow_ledger(), step, &when, false);
+            self.replay.wait(step, &when, false);
         }
         Step::new(self.replay.waited().map(drop))
     }

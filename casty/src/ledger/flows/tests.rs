@@ -148,7 +148,7 @@ fn make(step: Step, replay: &mut Replay, ledger: &mut Ledger) -> Polled {
     if replay.turn(name) == Turn::Due {
         match step {
             Step::With => replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays),
-            Step::Until => replay.wait(ledger, name, &When::after(seconds(100)), false),
+            Step::Until => replay.wait(name, &When::after(seconds(100)), false),
             Step::Call(entity) => {
                 replay.call(ledger, name, Ok((address(entity), message(PAY, 0))));
                 replay.keep_undo(Ok(message(RING, 0)));

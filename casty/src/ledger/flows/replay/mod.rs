@@ -99,6 +99,8 @@ pub(crate) struct Replay {
     value_from: usize,
     /// Whether this firing opens the present step.
     is_opening: bool,
+    /// Whether this firing has run the closure of a `with`.
+    has_changed: bool,
     halt: Option<Halt>,
 }
 
@@ -161,6 +163,7 @@ impl Replay {
             present: None,
             value_from: 0,
             is_opening: false,
+            has_changed: false,
             halt,
         }
     }
@@ -450,6 +453,7 @@ impl Replay {
         value: Result<Vec<u8>, EncodeError>,
         fate: Fate,
     ) {
+        self.has_changed = true;
         // The closure may have cancelled or stopped its own run.
         if self.run.row.course().is_some() {
             let deleted = (fate == Fate::Deleted).then(|| Cancel::by(CancelCause::Deleted));
@@ -471,13 +475,13 @@ impl Replay {
     }
 
     /// Ends a wait if its condition `holds` or its time has come, and otherwise leaves it open.
-    pub(crate) fn wait(&mut self, ledger: &Ledger, step: StepName<'_>, when: &When, holds: bool) {
+    pub(crate) fn wait(&mut self, step: StepName<'_>, when: &When, holds: bool) {
         let now = millis(self.now);
         let open = self.run.row.open.as_ref().map(|open| open.deadline);
         match open.map_or_else(|| when.first(self.now), Ok) {
-            // The steps after a wait have limits of their own, so the posts so far are committed first. The next firing checks the
-            // condition again, and so it still holds in the step that follows.
-            Ok(deadline) if (holds || deadline <= now) && ledger.has_posted() => {
+            // The steps after a wait have limits of their own, so the changes so far are committed first. The next
+            // firing checks the condition again, and so it still holds in the step that follows.
+            Ok(deadline) if (holds || deadline <= now) && self.has_changed => {
                 self.open(step, deadline);
                 self.halt = Some(Halt::Waits(now));
             }
@@ -655,8 +659,8 @@ impl Replay {
         let Resumed { name, number, row, .. } = self.run;
         match halt {
             Halt::Waits(due) => {
-                // The deadline of the run may come first.
-                let due = due.min(row.wake_time().unwrap_or(due));
+                // The deadline of the run may come first. A past time would make an overdue run look stuck.
+                let due = due.min(row.wake_time().unwrap_or(due)).max(millis(self.now));
                 ledger.suspend_run(&name, row, due);
                 Ok(())
             }

@@ -195,7 +195,7 @@ fn make(
         Step::Sleep | Step::Until => {
             let name = StepName::new(if step == Step::Sleep { Kind::Sleep } else { Kind::Until }, "wait");
             if replay.turn(name) == Turn::Due {
-                replay.wait(ledger, name, &When::after(seconds(100)), false);
+                replay.wait(name, &When::after(seconds(100)), false);
             }
             replay.waited().is_some()
         }
