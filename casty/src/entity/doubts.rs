@@ -1,11 +1,13 @@
 //! Warns of the types of an actor that casty cannot fully check, or whose values it may have to refuse. Refuses those that a flow cannot replay.
 
+use std::collections::BTreeSet;
+
 use super::EntityTypeError;
 use crate::actor::registration::Registration;
 use crate::base::{label, line};
 use crate::cell::EntityType;
 use crate::codec::{Format, Use};
-use crate::ledger::FlowOf;
+use crate::ledger::{FlowOf, reminder_name};
 
 /// Logs the warnings for an entity type. They do not prevent its start, because a program may never store or send such a value.
 pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
@@ -28,6 +30,7 @@ pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
     for flow in flows_of(actor) {
         warn_of_values(entity_type, flow);
     }
+    warn_of_shared_names(entity_type, flows_of(actor));
 }
 
 fn flows_of(actor: &Registration) -> &'static [FlowOf] {
@@ -57,6 +60,33 @@ fn warn_of_values(entity_type: &str, flow: &FlowOf) {
     }
     if let Some(shape) = flow.outcome {
         warn("its outcome", Format::of(shape));
+    }
+}
+
+/// Warns of each reminder name that stands for several `#[message(flow)]`s. Stored runs and calls of `forget` depend on
+/// these names, so casty cannot choose others.
+fn warn_of_shared_names(entity_type: &str, flows: &[FlowOf]) {
+    let flows = flows.iter().filter(|flow| flow.rules.is_none());
+    let mut names = BTreeSet::new();
+    for flow in flows.clone() {
+        names.insert(reminder_name(flow.name));
+    }
+
+    for name in names {
+        // The versions of a flow have one wire name, and are meant to share their reminder.
+        let mut sharing = BTreeSet::new();
+        for flow in flows.clone().filter(|flow| reminder_name(flow.name) == name || flow.method == name) {
+            sharing.insert(flow.name.to_owned());
+        }
+        if sharing.len() > 1 {
+            tracing::warn!(
+                entity_type = %label(&entity_type),
+                name = %label(&name),
+                flows = %line(&Vec::from_iter(sharing).join(", ")),
+                "flows share a reminder name, so a run of one may keep another from starting, and `forget` may stop \
+                 the wrong one; start them with `ctx.remind` under different names, or move one to `#[flow]`"
+            );
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod clusters;
 mod edits;
+mod names;
 mod overdue;
 mod runs;
 mod stage;
