@@ -3,6 +3,7 @@
 mod kinds;
 mod outages;
 mod positions;
+mod released;
 mod rows;
 mod rules;
 mod values;
