@@ -1,6 +1,7 @@
 //! Tests of nodes that keep their state on disk.
 
 mod ahead;
+mod audit;
 mod blackouts;
 mod budget;
 mod cold;
