@@ -130,6 +130,9 @@ pub(crate) trait Host: GroupView + 'static {
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
+    /// Counts an `on_stop` that has failed or timed out.
+    fn lost_on_stop(&self) {}
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 

@@ -876,18 +876,14 @@ impl CellTask {
         self.asker = Asker::Plain;
         self.ledger().discard();
         let before = self.records.version();
-        let ran = timeout(STOP_MAX, self.run_on_stop()).await;
+        let ran = self.run_on_stop(STOP_MAX).await;
         let sends = self.last_sends();
         // A run that `on_stop` woke would load the entity again, which would stop again, without end.
         self.ledger().wake_none();
         let recorded = match ran {
-            Ok(Ok(false)) => Ok(()),
-            Ok(Ok(true)) => caught(|| Ok(self.record_hook(Cause::Stop, sends, Stores::Changed)?)),
-            Ok(Err(panic)) => Err(panic),
-            Err(_) => {
-                tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
-                Ok(())
-            }
+            Ok(false) => Ok(()),
+            Ok(true) => caught(|| Ok(self.record_hook(Cause::Stop, sends, Stores::Changed)?)),
+            Err(why) => Err(why),
         };
         let Self { scope, instance, shared, host, records, .. } = self;
         let actor = instance.name();
@@ -896,6 +892,10 @@ impl CellTask {
         let _ = catch_unwind(AssertUnwindSafe(|| drop(instance)));
         host.report(Report::Gone);
         if let Err(why) = recorded {
+            // The region has counted the cells that it stopped.
+            if shared.progress.incarnation().is_some() {
+                host.lost_on_stop();
+            }
             warn_of_loss(actor, scope.id(), &why);
         } else if version > before && poll_fn(|cx| shared.progress.poll(cx, version, 0)).await.is_err() {
             warn_of_loss(actor, scope.id(), &"this node no longer leads the entity's group");
@@ -907,7 +907,7 @@ impl CellTask {
         // These belong to a handler that was cancelled. It runs again on the next leader.
         drop(self.scope.take());
         self.ledger().discard();
-        let ran = self.run_on_stop().await;
+        let ran = self.run_on_stop(Duration::MAX).await;
         let has_sent = !self.last_sends().is_empty() || self.ledger().has_own();
         let mut is_unchanged =
             || caught(|| Ok(self.recorder().next_change(&[], Stores::Changed)?)).is_ok_and(|change| change.is_none());
@@ -921,17 +921,19 @@ impl CellTask {
         warn_of_loss(self.instance.name(), self.id(), &why);
     }
 
-    /// Runs `on_stop`. Returns whether the actor has one, or its panic.
-    async fn run_on_stop(&mut self) -> Result<bool, BoxError> {
+    /// Runs `on_stop`. Returns whether the actor has one, or why it has not finished. The wait for a thread does not
+    /// count towards `limit`.
+    async fn run_on_stop(&mut self, limit: Duration) -> Result<bool, BoxError> {
         if self.phase == Phase::New {
             return Ok(false);
         }
         let Some(stopped) = self.instance.on_stop() else { return Ok(false) };
         self.shared.may_block.begin(None).await;
         self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), None);
-        match AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind().await {
-            Ok(()) => Ok(true),
-            Err(panic) => Err(format!("on_stop panicked: {}", Failure::from_panic(panic).reason).into()),
+        match timeout(limit, AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind()).await {
+            Ok(Ok(())) => Ok(true),
+            Ok(Err(panic)) => Err(format!("on_stop panicked: {}", Failure::from_panic(panic).reason).into()),
+            Err(_) => Err(format!("on_stop was cancelled, because it took more than {limit:?}").into()),
         }
     }
 

@@ -22,6 +22,7 @@ const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";
 const DELETES: &str = "casty_entity_deletes_total";
 const PASSIVATIONS: &str = "casty_entity_passivations_total";
+const LOST_STOPS: &str = "casty_entity_on_stop_lost_total";
 const QUEUED: &str = "casty_entity_queue_depth";
 const CALLS: &str = "casty_entity_calls_total";
 const DROPPED: &str = "casty_entity_dropped_errors_total";
@@ -50,6 +51,7 @@ pub(crate) struct EntityMeters {
     in_memory: AtomicU64,
     starts: Counter,
     deletes: Counter,
+    lost_stops: Counter,
     /// The counts of [`Work`] that the messages do not have.
     changed: AtomicU64,
     failed_unasked: AtomicU64,
@@ -128,6 +130,7 @@ impl EntityMeters {
             in_memory: AtomicU64::new(0),
             starts: Counter::new(STARTS, &labels),
             deletes: Counter::new(DELETES, &labels),
+            lost_stops: Counter::new(LOST_STOPS, &labels),
             changed: AtomicU64::new(0),
             failed_unasked: AtomicU64::new(0),
             idle: passivations("idle"),
@@ -184,6 +187,11 @@ impl EntityMeters {
     /// Counts a handler that has deleted its entity.
     pub(super) fn deleted(&self) {
         self.deletes.increment(1);
+    }
+
+    /// Counts an `on_stop` that has failed, has timed out, or was cut off.
+    pub(super) fn lost_on_stop(&self) {
+        self.lost_stops.increment(1);
     }
 
     /// Counts a run of the flow with this wire name.
@@ -452,6 +460,7 @@ fn describe() {
     describe_counter(STARTS, "Entities of this type that were loaded.");
     describe_counter(DELETES, "Handler runs that have deleted their entity.");
     describe_counter(PASSIVATIONS, "Entities of this type that had to leave memory, by reason.");
+    describe_counter(LOST_STOPS, "Entities whose `on_stop` failed, timed out, or was cut off.");
     describe_gauge(QUEUED, "Messages that wait for entities of this type, or are being handled.");
     describe_counter(CALLS, "Handler runs of entities, by outcome.");
     describe_counter(DROPPED, "Errors that handlers of reminders and posts have returned, and that no caller gets.");

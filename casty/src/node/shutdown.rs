@@ -26,7 +26,8 @@ impl Node {
     /// Running handlers of entities and open [`complete_later`](crate::Ctx::complete_later) calls end and are committed first, within
     /// [`drain_timeout`](super::NodeConfig::drain_timeout).
     ///
-    /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here, within five seconds.
+    /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here. Each has
+    /// five seconds, and the node waits as long as they keep finishing.
     ///
     /// The node waits up to ten seconds until the messages are handled that it has sent to entities, also those of `on_stop` and of its
     /// entities' handlers. It logs how many are left.

@@ -23,7 +23,7 @@ impl Node {
         let replicas = &self.inner.replicas;
         let _placing = replicas.lock_placing().await;
         let regions = replicas.regions().all();
-        let _settled = join_all(regions.iter().map(|region| region.settle(replicas.time_to_drain()))).await;
+        let _settled = join_all(regions.iter().map(|region| region.settle(replicas.haste()))).await;
         for region in &regions {
             replicas.close_data_group(region.group()).await;
         }

@@ -273,6 +273,10 @@ impl Host for CellHost {
         self.meters.deleted();
     }
 
+    fn lost_on_stop(&self) {
+        self.meters.lost_on_stop();
+    }
+
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {
         self.meters.handled(message, outcome, took);
     }

@@ -1,12 +1,6 @@
 //! Counts the entities in the memory of a node.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
-
-use super::open::ENDING_AT_ONCE_MAX;
-
-/// How long a group that has many entities with an `on_stop` may take to end most of them, while it still serves.
-const THINNING_MAX: Duration = Duration::from_secs(40);
 
 /// The number of running entities on a node, over all of its regions.
 pub(crate) struct LiveEntities {
@@ -26,11 +20,6 @@ impl LiveEntities {
 
     pub(super) fn sub(&self, ended: usize) {
         self.count.fetch_sub(ended, Ordering::Relaxed);
-    }
-
-    /// Returns how long a region may [thin out](super::Region::thin_out) its entities, or `None` if the whole node has only a few.
-    pub(crate) fn time_to_thin_out(&self) -> Option<Duration> {
-        (self.count.load(Ordering::Relaxed) > ENDING_AT_ONCE_MAX).then_some(THINNING_MAX)
     }
 
     pub(super) fn is_full(&self) -> bool {

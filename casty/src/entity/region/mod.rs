@@ -23,22 +23,21 @@ mod unstarted;
 mod watching;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
-#[cfg(feature = "sim-core")]
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 pub(crate) use self::drain::Drain;
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
 pub(crate) use self::open::Leaving;
-use self::open::{Input, OpenRegion};
+use self::open::{ENDING_AT_ONCE_MIN, Input, OpenRegion};
 pub(crate) use self::regions::Regions;
 pub(crate) use self::replies::Replies;
 use self::task::Task;
@@ -51,8 +50,11 @@ use crate::cell::HandlerGate;
 use crate::entity::table::SharedState;
 use crate::raft::{Group, LeaderId, ProposeError, RaftError};
 
-/// How long the entities of a group may take to end before another node takes over.
-pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
+/// How long a group waits for its entities to end while none of them finishes a handler or its `on_stop`.
+pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(10);
+
+/// How long all of them together may take to end before an [urgent](Haste::Urgent) move.
+const URGENT_ENDINGS_MAX: Duration = Duration::from_secs(5);
 
 /// How long the group may then take to commit the changes that the region has.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(5);
@@ -85,7 +87,10 @@ pub(crate) struct RegionParts {
 pub(crate) struct Region {
     group: GroupId,
     replies: Arc<Replies>,
-    live: Arc<LiveEntities>,
+    /// The number of entities with an `on_stop`, as of the task's last turn.
+    with_on_stop: AtomicUsize,
+    /// When one of them last came closer to its end.
+    progressed_at: Mutex<Option<Instant>>,
     /// The level of the cluster.
     level: Arc<AtomicU16>,
     gate: HandlerGate,
@@ -154,6 +159,15 @@ enum Signal {
 
 type Condition = fn(&OpenRegion) -> bool;
 
+/// How long a region waits for its work before another node takes over.
+#[derive(Clone, Copy)]
+pub(crate) enum Haste {
+    /// It waits for calls and handlers within this time, and for `on_stop` hooks as long as they keep finishing.
+    Orderly { drain_timeout: Duration },
+    /// The node cannot serve the group, so all callers wait or fail until it has moved.
+    Urgent,
+}
+
 /// The entities with an `on_stop` end. Dropping this starts them again if the node still leads.
 #[must_use = "the entities start again when this is dropped"]
 pub(crate) struct Pause(Arc<Region>);
@@ -164,11 +178,14 @@ pub(crate) struct Pause(Arc<Region>);
 pub(crate) struct Hold(Arc<Region>);
 
 impl Pause {
-    /// Waits until the entities with an `on_stop` have ended.
-    pub(crate) async fn ended(&self) {
-        if !self.0.reaches(OpenRegion::is_paused, ENDINGS_MAX).await {
-            tracing::warn!(group = %self.0.group, after = ?ENDINGS_MAX, "entities did not end in time; the next leader starts them anyway");
-        }
+    /// Waits until the entities with an `on_stop` have ended. Returns `false` if the remaining ones make no progress.
+    pub(crate) async fn ended(&self) -> bool {
+        self.0.while_entities_end(ENDINGS_MAX, self.0.meets(OpenRegion::is_paused).boxed()).await
+    }
+
+    /// Returns whether no entity with an `on_stop` is running. On a stopping node, a last message can start one again.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.0.with_on_stop.load(Ordering::Relaxed) == 0
     }
 
     /// Waits until all results that the region has are safe, and their sends are released. A [`Drain`] waits for running handlers.
@@ -200,7 +217,8 @@ impl Region {
         let region = Arc::new(Self {
             group: parts.group.id(),
             replies: parts.replies.clone(),
-            live: parts.live.clone(),
+            with_on_stop: AtomicUsize::new(0),
+            progressed_at: Mutex::default(),
             level: parts.entity_types.level().clone(),
             unstarted: unstarted::Unstarted::default(),
             gate: HandlerGate::default(),
@@ -259,11 +277,32 @@ impl Region {
     }
 
     /// Ends entities that have an `on_stop`, until a [pause](Self::pause) has only a few left to end. Meanwhile, a request waits only for
-    /// the `on_stop` of its own entity, and starts it again. Returns whether it was done in time; otherwise the entities continue to end.
-    pub(crate) async fn thin_out(&self) -> bool {
-        let Some(time) = self.live.time_to_thin_out() else { return true };
+    /// the `on_stop` of its own entity, and starts it again. If this is cancelled, the entities continue to end.
+    pub(crate) async fn thin_out(&self) {
+        if self.with_on_stop.load(Ordering::Relaxed) <= ENDING_AT_ONCE_MIN {
+            return;
+        }
         self.signal(Signal::ThinOut);
-        self.reaches(OpenRegion::is_thinned_out, time).await
+        self.while_entities_end(ENDINGS_MAX, self.meets(OpenRegion::is_thinned_out).boxed()).await;
+        // The next steps get their whole time, even if this one has waited in vain.
+        self.note_progress();
+    }
+
+    /// Runs `work` with a timeout that restarts whenever an entity with an `on_stop` comes closer to its end. Returns
+    /// whether the work has finished.
+    pub(crate) async fn while_entities_end(&self, patience: Duration, mut work: BoxFuture<'_, ()>) -> bool {
+        let mut since = Instant::now();
+        while timeout_at(since + patience, &mut work).await.is_err() {
+            match *self.progressed_at.lock() {
+                Some(progressed_at) if progressed_at > since => since = progressed_at,
+                _ => return false,
+            }
+        }
+        true
+    }
+
+    fn note_progress(&self) {
+        *self.progressed_at.lock() = Some(Instant::now());
     }
 
     /// Begins to end the entities that have an `on_stop`. The next leader starts new instances at once, and `on_stop` must not run
@@ -285,26 +324,29 @@ impl Region {
         Hold(self.clone())
     }
 
-    /// Ends the work of the region in order, and waits for calls and handlers within `drain_timeout`. The work continues when the result
-    /// is dropped, if the node still leads.
-    pub(crate) async fn settle(self: &Arc<Self>, drain_timeout: Duration) -> (Hold, Pause, Drain) {
-        self.thin_out().await;
+    /// Ends the work of the region in order. The work continues when the result is dropped, if the node still leads.
+    ///
+    /// Callers of entities with an `on_stop` wait until all of those have ended, so [thin them out](Self::thin_out) first.
+    pub(crate) async fn settle(self: &Arc<Self>, haste: Haste) -> (Hold, Pause, Drain) {
+        let drain_timeout = match haste {
+            Haste::Orderly { drain_timeout } => drain_timeout,
+            Haste::Urgent => Duration::ZERO,
+        };
         // A running handler may ask an entity that has an `on_stop`, so handlers end before the pause.
         let drain = Drain::begin(vec![self.clone()], drain_timeout).await;
         let pause = self.pause(Leaving::HandOver);
-        pause.ended().await;
+        // If entities are left, the region reports them when it closes.
+        match haste {
+            Haste::Orderly { .. } => pause.ended().await,
+            Haste::Urgent => self.reaches(OpenRegion::is_paused, URGENT_ENDINGS_MAX).await,
+        };
         drain.finish().await;
         (pause.hold().await, pause, drain)
     }
 
     /// Transfers the leadership of the group to another voter, after the region has settled.
-    pub(crate) async fn hand_over(
-        self: &Arc<Self>,
-        group: &Group,
-        to: NodeKey,
-        drain_timeout: Duration,
-    ) -> Result<(), RaftError> {
-        let _settled = self.settle(drain_timeout).await;
+    pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey, haste: Haste) -> Result<(), RaftError> {
+        let _settled = self.settle(haste).await;
         group.transfer(to).await
     }
 
@@ -318,7 +360,8 @@ impl Region {
         patience: Duration,
         drain_timeout: Duration,
     ) -> bool {
-        let _settled = self.settle(drain_timeout).await;
+        self.thin_out().await;
+        let _settled = self.settle(Haste::Orderly { drain_timeout }).await;
         if timeout(patience, group.is_on_all_voters()).await != Ok(true) {
             return false;
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,12 +16,12 @@ use tokio::time::{Instant, sleep};
 use super::expiry::Expiry;
 use super::gathering::Gathering;
 use super::host::{OnNode, Table};
-use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Remains, Save, Starting};
+use super::open::{Batch, ENDINGS_PERIOD, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Remains, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
-use super::{Condition, Events, Region, RegionParts, Signal};
+use super::{Condition, Events, Haste, Region, RegionParts, Signal};
 use crate::base::{EntityId, NodeKey, Page, ReusableTimeout, disk_wait, label, line, spawn_boxed};
 use crate::codec::decode;
 use crate::entity::external::SaveError;
@@ -242,7 +243,20 @@ impl Task {
         started.ok()
     }
 
+    fn with_on_stop(&self) -> usize {
+        self.open.as_ref().map_or(0, OpenRegion::with_on_stop)
+    }
+
+    /// Logs how many hooks a paused region loses by closing. The process may exit before its cells can name themselves.
+    fn log_cut_off_hooks(&self) {
+        let entities = self.with_on_stop();
+        if entities > 0 && !self.pauses.is_empty() {
+            tracing::warn!(group = %self.region.group(), entities, "cut off the on_stop of entities, because their group could not wait for them; their changes and sends may be lost");
+        }
+    }
+
     fn close(&mut self) {
+        self.log_cut_off_hooks();
         let Some(open) = self.open.take() else { return };
         let (group, leader, epoch) = (self.region.group(), open.leader(), self.epoch);
         if self.holds > 0 && open.has_unsafe_results() {
@@ -327,11 +341,12 @@ impl Task {
             self.close();
             self.region.notify.notify_one();
         }
+        self.region.with_on_stop.store(self.with_on_stop(), Ordering::Relaxed);
         self.watchers.retain(|(is_met, to)| !to.is_closed() && !self.open.as_ref().is_none_or(is_met));
         #[cfg(feature = "sim-core")]
         if crate::base::ThreadRng::is_seeded() {
             let given_up = self.open.as_ref().map_or(0, |open| open.check(self.proposed.as_ref()));
-            self.region.given_up.store(given_up, std::sync::atomic::Ordering::Relaxed);
+            self.region.given_up.store(given_up, Ordering::Relaxed);
         }
     }
 
@@ -434,6 +449,12 @@ impl Task {
         if let Some(batch) = self.ready.removals_after.take() {
             self.region.input_after(self.epoch, sleep(REMOVAL_DELAY_MAX).map(move |()| Input::RemovalsDue(batch)));
         }
+        if std::mem::take(&mut self.ready.endings_progressed) {
+            self.region.note_progress();
+        }
+        if std::mem::take(&mut self.ready.ends_more) {
+            self.region.input_after(self.epoch, sleep(ENDINGS_PERIOD).map(|()| Input::EndMore));
+        }
         if let Some(to) = self.ready.hand_over.take() {
             self.hand_over(to);
         }
@@ -519,7 +540,8 @@ impl Task {
         let drain_timeout = self.parts.drain_timeout;
         spawn_boxed(async move {
             tracing::info!(group = %group.id(), to = %label(&to), "handing the leadership over, because the program of this node lacks a version, a type or a handler");
-            if let Err(error) = region.hand_over(&group, to, drain_timeout).await {
+            region.thin_out().await;
+            if let Err(error) = region.hand_over(&group, to, Haste::Orderly { drain_timeout }).await {
                 tracing::warn!(group = %group.id(), error = %line(&error), "cannot hand the leadership over");
             }
         });
@@ -606,6 +628,8 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
+        // A node that stops may abort this task before it has closed the region.
+        self.log_cut_off_hooks();
         let waiting = std::mem::replace(&mut *self.region.events.lock(), Events { closed: true, ..Events::default() });
         drop(waiting);
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, interval, timeout, timeout_at};
+use tokio::time::{Instant, interval, timeout};
 
 use super::admission::Admission;
 use super::leave::has_replacement;
@@ -77,8 +78,11 @@ impl HandOver {
     }
 
     async fn hand_over_all(&self, groups: &[Arc<Group>]) {
-        let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
-        join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
+        let max = self.replicas.transfer_max() + SUCCESSION_MAX;
+        let moves = groups
+            .iter()
+            .map(|group| self.replicas.while_entities_end(group.id(), max, self.hand_over_group(group).boxed()));
+        join_all(moves).await;
     }
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
@@ -100,18 +104,24 @@ impl HandOver {
     pub(crate) async fn end_entities(&self, drain: &mut Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.core.router().open_sends();
         sends.all_ended(deadline).await;
+        let time_for_sends = deadline.duration_since(Instant::now());
+
         join_all(self.replicas.regions().all().iter().map(|region| region.thin_out())).await;
         // A closed region may open meanwhile, after a split or an election.
         let pauses: Vec<_> = self.replicas.regions().all().iter().map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
-        join_all(pauses.iter().map(Pause::ended)).await;
+        let is_stalled = join_all(pauses.iter().map(Pause::ended)).await.contains(&false);
         // A region that was splitting joins when it has finished, and its child after it.
         while drain.add(self.replicas.regions().all(), self.replicas.time_to_drain()).await {}
+
+        // Hooks that have ended do not use up the time for their own sends.
+        let deadline = if is_stalled { deadline } else { Instant::now() + time_for_sends };
         let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
         loop {
             drain.finish().await;
             let holds = join_all(pauses.iter().map(Pause::hold)).await;
-            if sends.count() == 0 || Instant::now() >= deadline {
+            let have_ended = is_stalled || pauses.iter().all(Pause::has_ended);
+            if sends.count() == 0 && have_ended || Instant::now() >= deadline {
                 sends.log_the_rest();
                 return (holds, pauses);
             }

@@ -55,7 +55,7 @@ enum Answer {
 
 /// Measures how long the other nodes have made no progress.
 struct Patience {
-    /// The groups that count on this node, their changes so far, and the reports on their copies.
+    /// The groups that count on this node, their changes so far, and the signs that copies and `on_stop`s advance.
     seen: (usize, u64, u64),
     since: Instant,
     reported: Instant,
@@ -71,7 +71,8 @@ impl Patience {
         let topology = departure.core.topology();
         let placements = topology.iter().flat_map(|topology| topology.placements().values());
         let ours: Vec<_> = placements.filter(|placement| placement.has(departure.core.me())).collect();
-        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), departure.reconciler.copies.reports())
+        let signs = departure.reconciler.copies.reports() + departure.reconciler.postponed();
+        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), signs)
     }
 
     /// Returns whether there was progress recently, and logs it from time to time.

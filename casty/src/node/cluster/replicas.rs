@@ -1,22 +1,27 @@
 //! Opens and closes groups on this node as the meta group places their replicas.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use super::splitting::Splitter;
 use crate::base::{BoxError, GroupId, NodeKey, StableMap, line};
-use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
+use crate::entity::region::{ENDINGS_MAX, Haste, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
 use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies};
 use crate::node::NodeConfig;
 use crate::node::core::Core;
 use crate::raft::{self, Birth, Group, Machine, RaftError, Start};
 use crate::storage::{LogStore, durably};
+
+/// How often a node checks that it can still serve a group whose entities are ending.
+const THINNING_PERIOD: Duration = Duration::from_millis(100);
 
 /// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
 const LET_GO_MAX: Duration = Duration::from_secs(30);
@@ -121,6 +126,11 @@ impl Replicas {
     /// Returns how long a region may wait for its calls and handlers.
     pub(crate) fn time_to_drain(&self) -> Duration {
         if self.cannot_drain() { Duration::ZERO } else { self.drain_timeout }
+    }
+
+    /// Returns how long a region may wait for its work before it moves.
+    pub(crate) fn haste(&self) -> Haste {
+        if self.cannot_drain() { Haste::Urgent } else { Haste::Orderly { drain_timeout: self.drain_timeout } }
     }
 
     /// Returns whether calls and handlers would not end. With a disk that hangs they do, because the other replicas store their writes.
@@ -334,10 +344,25 @@ impl Replicas {
         Ok(group)
     }
 
-    /// Ends most entities of a group that have an `on_stop`. Returns whether that was done in time.
+    /// Ends most entities of a group that have an `on_stop`. Returns `false` without waiting for that if the disk is
+    /// full or the threads are blocked.
     pub(crate) async fn thin_out(&self, group: GroupId) -> bool {
         let Some(region) = self.regions.get(group) else { return true };
-        region.thin_out().await
+        let mut thinned_out = pin!(region.thin_out());
+        while timeout(THINNING_PERIOD, &mut thinned_out).await.is_err() {
+            if self.cannot_drain() {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Runs `work` with a timeout that restarts while the entities of a group keep ending. Returns whether it finished.
+    pub(crate) async fn while_entities_end(&self, group: GroupId, max: Duration, work: BoxFuture<'_, ()>) -> bool {
+        match self.regions.get(group) {
+            Some(region) => region.while_entities_end(max, work).await,
+            None => timeout(max, work).await.is_ok(),
+        }
     }
 
     /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
@@ -346,10 +371,10 @@ impl Replicas {
         self.core.host().prepare_split(group).await && region.split(group, first, patience, self.time_to_drain()).await
     }
 
-    /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
+    /// Returns how long a [`transfer`](Self::transfer) can take [without progress](Self::while_entities_end). One that
+    /// is cancelled would let the region answer early again.
     pub(crate) fn transfer_max(&self) -> Duration {
-        let thinning = self.live.time_to_thin_out().unwrap_or_default();
-        let settling = thinning + self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX;
+        let settling = self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX;
         // The successor may take two election timeouts to apply the log, and two more to win.
         settling + 4 * self.core.host().settings().election_max
     }
@@ -360,8 +385,9 @@ impl Replicas {
             let why = "it has not applied the log yet".to_owned();
             return Err(RaftError::NotTransferred { group: group.id(), to, why });
         }
+        self.thin_out(group.id()).await;
         match self.regions.get(group.id()) {
-            Some(region) => region.hand_over(group, to, self.time_to_drain()).await,
+            Some(region) => region.hand_over(group, to, self.haste()).await,
             None => group.transfer(to).await,
         }
     }

@@ -32,6 +32,7 @@ mod returning;
 mod sends;
 mod sessions;
 mod slow;
+mod slow_stops;
 mod timers;
 mod undo;
 pub(crate) mod watching;

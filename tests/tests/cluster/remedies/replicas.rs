@@ -1,19 +1,17 @@
 //! Replicas that the network or their disks keep from working.
 
-use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
-use casty::GroupId;
 use casty::cluster::Kind;
 use casty::monitor::Status;
-use casty::storage::{LogStore, MemoryStores, StateStore, Stores};
 use casty_tests::cluster::Cluster;
 use casty_tests::fault::PORT;
 use casty_tests::health::{all_is_well, finding};
 use parking_lot::Mutex;
 
 use super::{add, patient};
+use crate::support::Filling;
 
 /// Holds back the frames of a kind between a node and all others.
 fn hold_all(cluster: &Cluster, number: usize, kind: Kind) {
@@ -86,24 +84,6 @@ async fn many_groups_get_more_nodes() {
     finding(cluster.node(0), Status::Ok, "The cluster has 9 groups for 1 node").await;
     add(&mut cluster, 2, |config| config).await;
     all_is_well(cluster.node(0)).await;
-}
-
-/// Stores that say that they are full when the test wants it.
-#[derive(Default)]
-struct Filling(AtomicBool);
-
-impl Stores for Filling {
-    fn log(&self, group: GroupId) -> io::Result<Arc<dyn LogStore>> {
-        MemoryStores.log(group)
-    }
-
-    fn state(&self, group: GroupId) -> io::Result<Box<dyn StateStore>> {
-        MemoryStores.state(group)
-    }
-
-    fn is_full(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -73,6 +73,13 @@ impl Cell {
         self.has_on_stop
     }
 
+    /// Counts the `on_stop` of this cell as lost, if it has one.
+    pub(super) fn count_cut_off(&self) {
+        if self.has_on_stop {
+            self.meters.lost_on_stop();
+        }
+    }
+
     pub(super) fn last_used(&self) -> Instant {
         self.last_used
     }

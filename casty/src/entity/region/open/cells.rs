@@ -10,7 +10,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cell::Cell;
-use super::endings::{ENDING_AT_ONCE_MAX, Endings};
+use super::endings::Endings;
+use super::pace::ENDING_AT_ONCE_MIN;
 use super::{Accepted, CellKey, HeldSends, Requests};
 use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
@@ -105,9 +106,13 @@ impl Cells {
         self.entities.is_empty()
     }
 
-    /// Returns whether any cell has an `on_stop`.
-    pub(super) fn has_on_stop(&self) -> bool {
-        self.with_on_stop > 0
+    /// Returns the number of cells that have an `on_stop`.
+    pub(super) fn with_on_stop(&self) -> usize {
+        self.with_on_stop
+    }
+
+    pub(super) fn endings(&mut self) -> &mut Endings {
+        &mut self.endings
     }
 
     pub(super) fn find(&self, entity_type: u32, id: &EntityId) -> Option<CellKey> {
@@ -153,7 +158,7 @@ impl Cells {
             self.make_room(ENDS_PER_START, now);
         }
         if cell.has_on_stop() && !is_singleton && self.endings.join(key) {
-            self.finish_next(ENDS_PER_START);
+            self.finish_next(ENDS_PER_START, now);
         }
         let Some(entity) = self.entities.get_mut(&key) else { return Vec::new() };
         self.live.add();
@@ -179,7 +184,7 @@ impl Cells {
     }
 
     /// Removes an entity. Returns the requests that have waited, and its cell.
-    pub(super) fn remove(&mut self, key: CellKey) -> (Vec<Accepted>, Option<Cell>) {
+    pub(super) fn remove(&mut self, key: CellKey, now: Instant) -> (Vec<Accepted>, Option<Cell>) {
         let Some(entity) = self.entities.remove(&key) else { return (Vec::new(), None) };
         let Entity { entity_type, id, is_ending, waiting, cell, check_at, .. } = *entity;
         self.keys.remove(&(entity_type, id));
@@ -187,27 +192,33 @@ impl Cells {
         self.live.sub(usize::from(cell.is_some()));
         self.with_on_stop -= usize::from(cell.as_ref().is_some_and(Cell::has_on_stop));
         if is_ending {
-            self.endings.ended();
-            self.finish_next(0);
+            self.endings.ended(key, now);
+            self.finish_next(0, now);
         }
         (waiting, cell)
     }
 
     /// Ends cells that have an `on_stop`, until so few are left that a pause can end them at once. Singletons stay.
-    pub(super) fn thin_out(&mut self) {
+    pub(super) fn thin_out(&mut self, now: Instant) {
         self.endings.thin_out(self.those_with_on_stop(|entity| !entity.is_singleton));
-        self.finish_next(0);
+        self.finish_next(0, now);
     }
 
-    /// Returns whether no cell waits for its turn to end.
+    /// Returns whether [`thin_out`](Self::thin_out) has done what it can.
     pub(super) fn is_thinned_out(&self) -> bool {
-        self.endings.is_empty()
+        self.endings.is_thinned_out(self.with_on_stop)
     }
 
     /// Ends all cells that have an `on_stop`, after the messages that they have.
-    pub(super) fn finish_those_with_on_stop(&mut self) {
+    pub(super) fn finish_those_with_on_stop(&mut self, now: Instant) {
         self.endings.end_all(self.those_with_on_stop(|_| true));
-        self.finish_next(0);
+        self.finish_next(0, now);
+    }
+
+    /// Ends the cells that have waited for the next period.
+    pub(super) fn finish_more(&mut self, now: Instant) {
+        self.endings.next_period();
+        self.finish_next(0, now);
     }
 
     /// Keeps the cells that have not begun to end.
@@ -221,21 +232,21 @@ impl Cells {
     }
 
     /// Ends the cells whose turn has come, and at least `wanted` of those that wait.
-    fn finish_next(&mut self, mut wanted: usize) {
+    fn finish_next(&mut self, mut wanted: usize, now: Instant) {
         while let Some(key) = self.endings.next(wanted > 0) {
-            wanted = wanted.saturating_sub(usize::from(self.finish(key)));
+            wanted = wanted.saturating_sub(usize::from(self.finish(key, now)));
         }
     }
 
     /// Ends a cell after the messages that it has, if it runs and has an `on_stop`. Returns whether that is so.
-    pub(super) fn finish(&mut self, key: CellKey) -> bool {
+    pub(super) fn finish(&mut self, key: CellKey, now: Instant) -> bool {
         let Some(entity) = self.entities.get_mut(&key).filter(|entity| entity.can_finish()) else { return false };
         if let Some(cell) = &entity.cell {
             cell.handle().finish();
         }
         entity.phase = Phase::Finishing;
         entity.is_ending = true;
-        self.endings.began();
+        self.endings.began(key, now);
         true
     }
 
@@ -294,12 +305,13 @@ impl Cells {
 
     /// Stops all cells. Returns their sends that are safe, and the entities if they are too many to drop at once.
     pub(super) fn stop_all(&mut self) -> (Vec<HeldSends>, Option<Remains>) {
-        let are_many = self.entities.len() > ENDING_AT_ONCE_MAX;
+        let are_many = self.entities.len() > ENDING_AT_ONCE_MIN;
         let mut sends = Vec::new();
         let mut stopped = 0;
         for entity in self.entities.values_mut() {
             let Some(cell) = &mut entity.cell else { continue };
             stopped += 1;
+            cell.count_cut_off();
             sends.extend(cell.take_safe_sends());
             // A handler that runs may hold something that the next instance needs.
             if are_many && !cell.has_deliveries() {

@@ -15,6 +15,7 @@ mod in_use;
 mod intake;
 mod log;
 mod notes;
+mod pace;
 mod reads;
 mod reasons;
 mod results;
@@ -32,11 +33,11 @@ use tokio::time::Instant;
 
 pub(super) use self::cells::Remains;
 use self::cells::{Cells, Entity, Phase};
-pub(super) use self::endings::ENDING_AT_ONCE_MAX;
 use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
 use self::notes::Notes;
+pub(super) use self::pace::{ENDING_AT_ONCE_MIN, ENDINGS_PERIOD};
 use self::reads::Reads;
 use self::results::{EarlyAnswer, Results};
 use self::scans::Scans;
@@ -109,7 +110,12 @@ impl OpenRegion {
 
     /// Returns whether the entities with an `on_stop` have ended after a pause.
     pub(super) fn is_paused(&self) -> bool {
-        self.starts.leaving.is_some() && !self.cells.has_on_stop()
+        self.starts.leaving.is_some() && self.with_on_stop() == 0
+    }
+
+    /// Returns the number of entities whose `on_stop` has yet to run or to be committed.
+    pub(super) fn with_on_stop(&self) -> usize {
+        self.cells.with_on_stop()
     }
 
     /// Returns whether all results are safe, and their answers and sends are released.
@@ -182,8 +188,9 @@ impl OpenRegion {
             Input::Hold(false) => self.held.take().into_iter().flatten().for_each(|it| self.handle(now, it, ready)),
             // A pause already ends all of them.
             Input::ThinOut if self.starts.leaving.is_some() => {}
-            Input::ThinOut => self.cells.thin_out(),
-            Input::Pause(leaving) => self.pause(leaving, ready),
+            Input::ThinOut => self.cells.thin_out(now),
+            Input::EndMore => self.cells.finish_more(now),
+            Input::Pause(leaving) => self.pause(now, leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
             Input::EndUnusedSessions => self.sessions.order_sweep(),
@@ -213,6 +220,7 @@ impl OpenRegion {
                 None => {}
             }
         }
+        self.cells.endings().end_turn(ready);
     }
 
     /// Returns whether results wait for [`begin`](Self::begin), and others may join them, because several have shared the last batch or
@@ -439,7 +447,7 @@ impl OpenRegion {
                 let waiting = self.cells.start(key, cell, starting.is_singleton, now);
                 self.run_all(now, waiting, ready);
                 if self.starts.leaving.is_some() {
-                    self.cells.finish(key);
+                    self.cells.finish(key, now);
                 }
             }
             Ok(None) => {
@@ -457,7 +465,7 @@ impl OpenRegion {
                     }
                     NoCell::Refused(_) | NoCell::Later | NoCell::Moves => {}
                 }
-                let (waiting, _) = self.cells.remove(key);
+                let (waiting, _) = self.cells.remove(key, now);
                 self.refuse(waiting, &why, ready);
             }
         }
@@ -482,6 +490,7 @@ impl OpenRegion {
     fn report(&mut self, now: Instant, key: CellKey, report: Report, charge: Option<Charge>, ready: &mut Ready) {
         // Reports of a cell that was stopped are ignored.
         let Some(entity) = self.cells.get(key) else { return };
+        let is_finishing = entity.phase() == Phase::Finishing;
         // The read of a subscriber loads the entity again. An actor that has only been read does not notify, or this would never end.
         if matches!(report, Report::Restarted | Report::Gone)
             && let Some((cell, entity_type, id)) = entity.live()
@@ -509,6 +518,9 @@ impl OpenRegion {
                 let waiting = self.cells.keep(key, now);
                 self.run_all(now, waiting, ready);
             }
+        }
+        if is_finishing {
+            self.cells.endings().progressed(key);
         }
     }
 
@@ -567,7 +579,7 @@ impl OpenRegion {
     /// Removes an entity. The requests that have waited for it start it again.
     fn replace(&mut self, now: Instant, key: CellKey, ready: &mut Ready) {
         self.external.remove(key);
-        let (waiting, _) = self.cells.remove(key);
+        let (waiting, _) = self.cells.remove(key, now);
         self.run_all(now, waiting, ready);
     }
 
@@ -577,7 +589,7 @@ impl OpenRegion {
         tracing::warn!(entity = %label(&at.key), store = %label(&at.store.name), why = %line(&format_args!("{why:?}")), "cannot save an entity; it restarts from its store");
         // The save may have succeeded, or another writer has changed the row.
         self.notes.changed(tag(&at.key.entity_type), &at.key.id, &mut ready.answers);
-        let (waiting, cell) = self.cells.remove(key);
+        let (waiting, cell) = self.cells.remove(key, now);
         ready.sends.extend(cell.into_iter().flat_map(|mut cell| cell.take_safe_sends()).map(|sends| (sends, None)));
         let unsaved = later.iter().filter_map(Completion::request).chain(self.sessions.in_cell(key));
         let unsaved = unsaved.chain(waiting.iter().map(Accepted::id)).map(|id| (id, false));
@@ -599,7 +611,7 @@ impl OpenRegion {
         }
     }
 
-    fn pause(&mut self, leaving: Leaving, ready: &mut Ready) {
+    fn pause(&mut self, now: Instant, leaving: Leaving, ready: &mut Ready) {
         let suspects = self.starts.node.is_blocked().then(|| self.cells.iter()).into_iter().flatten();
         let blocking = suspects.filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
         for (entity, request) in blocking {
@@ -609,7 +621,7 @@ impl OpenRegion {
         self.starts.leaving = Some(leaving);
         // The next leader would deliver these posts again.
         self.log.push_deferred();
-        self.cells.finish_those_with_on_stop();
+        self.cells.finish_those_with_on_stop(now);
     }
 
     fn resume(&mut self, now: Instant, ready: &mut Ready) {

@@ -130,6 +130,8 @@ pub(crate) enum Input {
     Expire(NodeKey),
     /// End most entities that have an `on_stop`, and start them again for their next requests.
     ThinOut,
+    /// A period has passed, so more of them may begin to end.
+    EndMore,
     /// End the entities that have an `on_stop`.
     Pause(Leaving),
     Resume,
@@ -171,6 +173,10 @@ pub(crate) struct Ready {
     pub(crate) confirm: Option<LeaderId>,
     /// Hand the group to this node, which may be able to run an entity that this node cannot run.
     pub(crate) hand_over: Option<NodeKey>,
+    /// Whether an entity with an `on_stop` has come closer to its end.
+    pub(crate) endings_progressed: bool,
+    /// Set when entities wait for the next period to end. It returns as [`Input::EndMore`].
+    pub(crate) ends_more: bool,
     /// Drop these little by little. Only a region that closes sets it.
     pub(crate) remains: Option<super::Remains>,
     /// An entity is ahead of what can be committed, so the region has to close and reopen.

@@ -17,7 +17,7 @@ mod splits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -55,6 +55,10 @@ const CALM_PERIOD: Duration = Duration::from_millis(250);
 /// How long a step may take before the reconciler checks the group again.
 const STEP_MAX: Duration = Duration::from_secs(5);
 
+/// How long a move or a split waits for entities to end before the reconciler checks whether the group has a more
+/// pressing step. It exceeds the time after which a region gives up on entities that make no progress.
+const THINNING_MAX: Duration = Duration::from_secs(15);
+
 /// How long a node must be unfit to lead before it hands over its leaderships: see [`Replicas::cannot_serve`].
 /// By then, it knows which other nodes are unfit, and they know that it is.
 const UNFIT_PATIENCE: Duration = Duration::from_secs(3);
@@ -81,6 +85,7 @@ pub(crate) struct Reconciler {
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
     unfit: Mutex<BTreeSet<NodeKey>>,
     rescues: AtomicBool,
+    postponed: AtomicU64,
 }
 
 #[derive(Default)]
@@ -124,6 +129,7 @@ impl Reconciler {
             under_way: Mutex::default(),
             unfit: Mutex::default(),
             rescues: AtomicBool::new(false),
+            postponed: AtomicU64::new(0),
         }
     }
 
@@ -200,6 +206,11 @@ impl Reconciler {
 
     pub(crate) fn rescues(&self) -> bool {
         self.rescues.load(Ordering::Acquire)
+    }
+
+    /// Returns how often a move or a split was postponed because the entities of its group were still ending.
+    pub(crate) fn postponed(&self) -> u64 {
+        self.postponed.load(Ordering::Relaxed)
     }
 
     /// Waits until the next check is due. That is earlier if something `is_under_way`. `changed_at` is the time of the last decision.
@@ -297,7 +308,13 @@ impl Reconciler {
         let (reconciler, group) = (self.clone(), group.clone());
         let max = STEP_MAX + if pauses_callers { self.replicas.transfer_max() } else { Duration::ZERO };
         let work = async move {
-            if timeout(max, reconciler.take_step(&group, epoch, step.clone())).await.is_err() {
+            let taken = reconciler.take_step(&group, epoch, step.clone());
+            let is_in_time = if pauses_callers {
+                reconciler.replicas.while_entities_end(id, max, taken.boxed()).await
+            } else {
+                timeout(max, taken).await.is_ok()
+            };
+            if !is_in_time {
                 tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
             }
         };
@@ -336,9 +353,9 @@ impl Reconciler {
                 self.proposals.agree(&Command::Place { group: id, epoch, replicas }, Instant::now() + STEP_MAX).await;
                 Ok(())
             }
+            // The entities continue to end until the next attempt, so no `on_stop` is cut off.
+            Step::HandOver(_) | Step::Split(_) if !self.thin_out_for(id, &step).await => Ok(()),
             Step::HandOver(to) => self.replicas.transfer(group, to).await,
-            // A split can wait for the next attempt, so it cuts no `on_stop` off.
-            Step::Split(_) if !self.replicas.thin_out(id).await => Ok(()),
             Step::Split(first) => {
                 let patience = self.under_way.lock().splits.patience(id);
                 if self.replicas.split(group, first, patience).await {
@@ -359,6 +376,16 @@ impl Reconciler {
         if let Err(error) = done {
             tracing::debug!(group = %id, error = %line(&error), "a membership change of a group failed; it is tried again");
         }
+    }
+
+    /// Ends most entities with an `on_stop` before their group moves or splits. Returns whether to take that step now.
+    async fn thin_out_for(&self, group: GroupId, step: &Step) -> bool {
+        let Ok(is_thinned_out) = timeout(THINNING_MAX, self.replicas.thin_out(group)).await else {
+            self.postponed.fetch_add(1, Ordering::Relaxed);
+            return false;
+        };
+        // A move away from a full disk or from blocked threads cannot wait.
+        is_thinned_out || matches!(step, Step::HandOver(_))
     }
 
     /// Returns whether a decision would take a group from the last node that can run the entities of a one-way deploy.
