@@ -169,6 +169,13 @@ impl<A: Actor> Cell<A> {
         drop_displaced(msg);
     }
 
+    /// Drops a message like [`displace`](Self::displace) and logs it, where no `Overflow` setting asked for that.
+    #[cold]
+    pub(super) fn displace_and_warn(&self, msg: A::Msg) {
+        self.shared().env().dead_letters().warn(DeadReason::Displaced, A::message_name(&msg), &|| self.address());
+        self.displace(msg);
+    }
+
     /// Creates another counted reference. The actor itself may call this after its last reference was dropped. It is then
     /// already draining, and the new reference does not change that.
     pub(super) fn reference(self: &Arc<Self>) -> Local<A> {

@@ -2,15 +2,22 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::broadcast;
+use tokio::time::Instant;
 
 use super::{Message, Topic, meters};
+use crate::base::label;
 use crate::base::meters::Counter;
 
 /// How many dead letters are kept for a slow subscriber. After that the subscriber misses the oldest ones, and learns how
 /// many it missed.
 const BACKLOG: usize = 256;
+
+/// The log gets at most one dead letter of each reason in this time.
+const LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// A message that was not handled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,19 +89,30 @@ impl DeadReason {
     }
 }
 
-/// The counters and the subscriptions for messages that were not handled. Such messages are not logged.
+/// The counters and the subscriptions for messages that were not handled.
+///
+/// If an accepted message finds no room, cannot be delivered or gets no answer, the log also has a warning: at most one
+/// in ten seconds for each reason.
 pub struct DeadLetters {
     counts: [AtomicU64; DeadReason::ALL.len()],
     meters: [Counter; DeadReason::ALL.len()],
     receivers: broadcast::Sender<DeadLetter>,
     topic: Topic<DeadLetter>,
+    warnings: [Mutex<LastWarning>; DeadReason::ALL.len()],
+}
+
+#[derive(Default)]
+struct LastWarning {
+    at: Option<Instant>,
+    /// The dead letters since then.
+    not_logged: u64,
 }
 
 impl DeadLetters {
     pub(crate) fn new(system: &str) -> Self {
         let (receivers, topic) = (broadcast::Sender::new(BACKLOG), Topic::new("dead letters".into()));
         let meters = DeadReason::ALL.map(|reason| meters::dead_letters(system, reason.name()));
-        Self { counts: Default::default(), meters, receivers, topic }
+        Self { counts: Default::default(), meters, receivers, topic, warnings: Default::default() }
     }
 
     /// Returns the number of dead letters with this reason.
@@ -118,12 +136,37 @@ impl DeadLetters {
         &self.topic
     }
 
-    /// Counts a dead letter, and publishes it. `actor` is only called if there are subscribers.
+    /// Counts a dead letter, and publishes it. `actor` is only called for subscribers and for the log.
     #[cold]
-    pub(crate) fn record(&self, reason: DeadReason, message: &'static str, actor: impl FnOnce() -> String) {
+    pub(crate) fn record(&self, reason: DeadReason, message: &'static str, actor: impl Fn() -> String) {
+        // The other reasons follow from what the program chose: it stopped an actor, or set its `Overflow`.
+        if matches!(reason, DeadReason::NoRoom | DeadReason::Unavailable | DeadReason::Unknown) {
+            self.warn(reason, message, &actor);
+        }
         if self.count_one(reason) {
             self.publish(DeadLetter { actor: actor(), message, reason });
         }
+    }
+
+    /// Logs a dead letter, unless another one with this reason was logged recently.
+    #[cold]
+    pub(super) fn warn(&self, reason: DeadReason, message: &'static str, actor: &dyn Fn() -> String) {
+        let mut last = self.warnings[reason as usize].lock();
+        if last.at.is_some_and(|at| at.elapsed() < LOG_PERIOD) {
+            last.not_logged += 1;
+            return;
+        }
+        last.at = Some(Instant::now());
+        let not_logged = std::mem::take(&mut last.not_logged);
+        drop(last);
+
+        tracing::warn!(
+            actor = %label(&actor()),
+            message_type = %label(&message),
+            reason = %label(&reason.name()),
+            not_logged,
+            "an accepted message went to dead letters; `ActorSystem::dead_letters` reports all of them"
+        );
     }
 
     /// Counts a dead letter. Returns whether there are subscribers.

@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 
 use super::ActorId;
 use super::error::AskFailure;
-use crate::base::Callers;
+use crate::base::{Callers, label};
 
 /// How many messages one run of a handler may send. After that, sends fail with `SendError::Full`.
 pub const HELD_MAX: usize = 1024;
@@ -86,7 +86,11 @@ pub(super) fn hold<T>(message: T, held: impl FnOnce(T) -> Held) -> Result<(), T>
 
 /// Publishes a message at once and returns the result. In an entity's handler, publishes the message after the commit and
 /// returns `None`. If the handler has reached [`HELD_MAX`], the message is dropped.
-pub(crate) fn publish<M: Send + 'static, R>(msg: M, publish: impl FnOnce(M) -> R + Send + 'static) -> Option<R> {
+pub(crate) fn publish<M: Send + 'static, R>(
+    topic: &str,
+    msg: M,
+    publish: impl FnOnce(M) -> R + Send + 'static,
+) -> Option<R> {
     if !is_nested() {
         return Some(publish(msg));
     }
@@ -94,8 +98,19 @@ pub(crate) fn publish<M: Send + 'static, R>(msg: M, publish: impl FnOnce(M) -> R
         drop(publish(msg));
         Box::pin(std::future::ready(()))
     };
-    let _too_many = hold(held, |held| Box::new(held) as Held);
+    if hold(held, |held| Box::new(held) as Held).is_err() {
+        warn_of_unpublished(topic);
+    }
     None
+}
+
+/// Logs the first message of a handler that is not published. Unlike a send, `publish` cannot return an error.
+#[cold]
+pub(super) fn warn_of_unpublished(topic: &str) {
+    // A count beyond the limit marks a handler that was already logged.
+    if with_frame(|frame| std::mem::replace(&mut frame.held, HELD_MAX + 1)) == Some(HELD_MAX) {
+        tracing::warn!(topic = %label(&topic), allowed = HELD_MAX, "a handler sends and publishes too many messages, so the rest are not published; combine them, or spread them over several handlers");
+    }
 }
 
 /// The future of [`enter`].

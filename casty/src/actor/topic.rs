@@ -19,7 +19,7 @@ use crate::base::StableMap;
 ///
 /// A subscriber gets the messages of one publisher in the order in which they were published. Publishing never waits. If the
 /// mailbox of a subscriber is full, its [`Overflow`](super::Overflow) setting decides what happens. By default the
-/// subscriber misses the message, which goes to dead letters.
+/// subscriber misses the message, which goes to dead letters with a warning in the log.
 pub struct Topic<M>(Arc<Inner<M>>);
 
 struct Inner<M> {
@@ -55,7 +55,11 @@ impl<M: Message + Clone> Topic<M> {
                 Box::pin(std::future::ready(()))
             })
         };
-        scope::hold((self.clone(), msg), later).map_or(0, |()| self.subscribers())
+        if scope::hold((self.clone(), msg), later).is_err() {
+            scope::warn_of_unpublished(self.name());
+            return 0;
+        }
+        self.subscribers()
     }
 
     fn deliver(&self, msg: M) -> usize {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use super::FindError;
 use super::inner::Inner;
 use crate::base::{NodeKey, deadline};
-use crate::node::{ClientMessage, LookupResult, LookupTarget};
+use crate::node::{ClientMessage, LookupResult, LookupTarget, QUESTION_MAX};
 
 /// How much earlier the node's deadline is than the client's, so that the answer arrives in time.
 const ANSWER_MARGIN: Duration = Duration::from_millis(100);
@@ -52,13 +52,18 @@ impl Inner {
 
     /// Asks one node. The future never completes if that node is lost.
     async fn ask(&self, node: NodeKey, target: &LookupTarget, deadline: Instant) -> LookupResult {
-        let left = deadline.saturating_duration_since(Instant::now()).saturating_sub(ANSWER_MARGIN);
-        let within_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
-        let question = |id| ClientMessage::Find { id, sought: target.clone(), within_ms };
-        match self.calls.ask(node, deadline, |id| self.send_message(node, &question(id))).await {
-            Ok(found) => found,
-            // The caller has the same deadline, and notices a lost node itself.
-            Err(_) => std::future::pending().await,
+        loop {
+            let asked_at = Instant::now();
+            let left = deadline.saturating_duration_since(asked_at).saturating_sub(ANSWER_MARGIN);
+            let within_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
+            let question = |id| ClientMessage::Find { id, sought: target.clone(), within_ms };
+            match self.calls.ask(node, deadline, |id| self.send_message(node, &question(id))).await {
+                // The node has ended the look-up before the caller's deadline. A quick answer means an invalid name.
+                Ok(LookupResult::Nothing) if left > QUESTION_MAX && asked_at.elapsed() > QUESTION_MAX / 2 => {}
+                Ok(found) => return found,
+                // The caller has the same deadline, and notices a lost node itself.
+                Err(_) => std::future::pending().await,
+            }
         }
     }
 }

@@ -16,6 +16,7 @@ impl Inner {
     /// entry as the other founders. A node that joins later waits for entries. A restarted node continues with its stored
     /// groups.
     pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
+        self.admission.warn_of_other_replicas(&membership.charter);
         self.core.links().set_cluster_id(membership.charter.cluster_id());
         self.entity_types.set_founding_id(membership.charter.founding_id());
         // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.

@@ -65,7 +65,7 @@ pub use offline::recovery::{Recover, RecoverError, RecoveredCluster, RecoveredGr
 pub use services::compaction::CompactError;
 pub use services::entity_types::StartEntities;
 pub use services::events::ClusterEvent;
-pub(crate) use services::gateway::{ClientMessage, GatewayMessage, LookupResult, LookupTarget};
+pub(crate) use services::gateway::{ClientMessage, GatewayMessage, LookupResult, LookupTarget, QUESTION_MAX};
 pub use services::group_recovery::{GroupRecovery, RecoverGroupError};
 #[cfg(feature = "sim")]
 pub(crate) use services::group_recovery::{RecoveryAnswer, ReplicaReport};

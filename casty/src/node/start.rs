@@ -71,6 +71,7 @@ impl Node {
     pub fn start(mut config: NodeConfig) -> BoxFuture<'static, Result<Node, StartError>> {
         async move {
             config.check()?;
+            config.clamp();
             let is_open = config.secret.is_none() && config.tls.as_ref().is_some_and(Tls::is_insecure);
             if is_open && config.name == DEFAULT_NAME {
                 tracing::warn!(

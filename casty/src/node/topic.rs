@@ -63,7 +63,7 @@ impl<M: WireMessage + Clone> ClusterTopic<M> {
     /// empty, because the subscribers are not known yet.
     pub fn publish(&self, msg: M) -> Reached {
         let topic = Arc::clone(&self.0);
-        crate::actor::scope::publish(msg, move |msg| {
+        crate::actor::scope::publish(self.name(), msg, move |msg| {
             let nodes = topic.send(&msg);
             Reached { here: topic.local.publish(msg), nodes }
         })

@@ -13,6 +13,7 @@ mod founding;
 mod machines;
 mod membership;
 mod names;
+mod overrides;
 mod remedies;
 mod remote;
 mod singletons;

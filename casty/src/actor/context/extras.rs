@@ -80,7 +80,7 @@ impl<A: Actor> DeferredMessages<A> for Deferred<A> {
                 && stash.len() > cell.mailbox.capacity()
                 && let Some(msg) = stash.pop_newest()
             {
-                cell.displace(msg);
+                cell.displace_and_warn(msg);
             }
         }
     }

@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 use super::worker::{Place, Replace};
 use super::{Pool, PoolTarget, Routing};
 use crate::actor::{Actor, ActorSystem, Local, Overflow, Restarts, SpawnError};
+use crate::base::label;
 
 /// The maximum number of workers in a pool.
 const WORKERS_MAX: usize = 1 << 14;
@@ -96,8 +97,17 @@ impl<A: Actor> SpawnPool<A> {
     }
 
     fn spawn(self) -> Result<Pool<A>, SpawnError> {
-        PoolTarget::spawn(self.size.clamp(1, WORKERS_MAX), self.options, self.routing).map(Pool::new)
+        PoolTarget::spawn(allowed_size(A::NAME, self.size), self.options, self.routing).map(Pool::new)
     }
+}
+
+/// Returns the number of workers for a pool of this size, and logs it if it differs.
+fn allowed_size(actor: &str, size: usize) -> usize {
+    let allowed = size.clamp(1, WORKERS_MAX);
+    if allowed != size {
+        tracing::warn!(actor = %label(&actor), actors = size, allowed, "the size of a pool is out of range, so it starts with the nearest allowed size");
+    }
+    allowed
 }
 
 impl<A: Actor> IntoFuture for SpawnPool<A> {

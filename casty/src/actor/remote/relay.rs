@@ -92,7 +92,7 @@ impl<A: Registered> Export<A> {
         if relay.queue.len() >= QUEUE_MAX {
             drop(relay);
             if let Some(msg) = message.msg {
-                self.local.cell().displace(msg);
+                self.local.cell().displace_and_warn(msg);
             }
             return;
         }

@@ -82,7 +82,8 @@ impl SrvDiscovery {
             RData::SRV(srv) if !srv.target.is_root() => Some((srv.target.clone(), srv.port)),
             _ => None,
         });
-        let targets: BTreeSet<_> = targets.take(DISCOVERED_MAX).collect_tree();
+        // With one more than it uses, the node notices that there are too many.
+        let targets: BTreeSet<_> = targets.take(DISCOVERED_MAX + 1).collect_tree();
         let count = targets.len();
         let asked = targets.into_iter().map(|target| addresses(&resolver, target));
         let mut asked = stream::iter(asked).buffer_unordered(TARGETS_AT_ONCE);

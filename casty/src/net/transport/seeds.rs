@@ -107,6 +107,10 @@ async fn find(mesh: &Mesh, discovery: &dyn Discovery) -> Result<BTreeSet<String>
     let max = mesh.timings.handshake_max;
     let found = timeout(max, discovery.addresses()).await;
     let found = found.map_err(|_| format!("{discovery:?} did not answer within {max:?}"))??;
+    if found.len() > DISCOVERED_MAX {
+        let why = format!("found {} addresses, and the node uses only the first {DISCOVERED_MAX}", found.len());
+        mesh.failures.log("seeds", "ignoring some of the seeds or discovered addresses", &why);
+    }
     Ok(found.into_iter().take(DISCOVERED_MAX).collect_tree())
 }
 

@@ -16,6 +16,12 @@ const ARCHIVE_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..
 /// The smallest memory budget, in bytes.
 const MEMORY_BUDGET_MIN: u64 = 8 << 20;
 
+/// The longest `drain_timeout`.
+const DRAIN_TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+
+/// The shortest `audit_keep`.
+const AUDIT_KEEP_MIN: Duration = Duration::from_secs(1);
+
 /// The most bytes in the label of a build.
 const BUILD_BYTES_MAX: usize = 64;
 
@@ -59,6 +65,19 @@ impl NodeConfig {
     /// Checks the settings for contradictions.
     pub(in crate::node) fn check(&self) -> Result<(), ConfigError> {
         self.errors().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Brings settings into their range, and logs each change. They are not rejected, because existing programs may
+    /// have them.
+    pub(in crate::node) fn clamp(&mut self) {
+        if self.drain_timeout > DRAIN_TIMEOUT_MAX {
+            tracing::warn!(allowed = ?DRAIN_TIMEOUT_MAX, "`drain_timeout` is too long, so the node uses the longest allowed time");
+            self.drain_timeout = DRAIN_TIMEOUT_MAX;
+        }
+        if self.audit_keep < AUDIT_KEEP_MIN {
+            tracing::warn!(allowed = ?AUDIT_KEEP_MIN, "`audit_keep` is too short, so the node uses the shortest allowed time; set how long to keep changes, such as 90d");
+            self.audit_keep = AUDIT_KEEP_MIN;
+        }
     }
 
     /// Returns all contradictions in the settings.

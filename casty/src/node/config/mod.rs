@@ -418,18 +418,18 @@ impl NodeConfig {
     /// Sets how long the [audit record](crate::monitor::Monitor::audit) keeps the changes of operators. Default: 90 days. A time below
     /// one second counts as one second. The setting of the node that leads the meta group applies, so give all nodes the same.
     pub fn audit_keep(mut self, time: Duration) -> Self {
-        self.audit_keep = time.max(Duration::from_secs(1));
+        self.audit_keep = time;
         self
     }
 
     /// Sets how long a group waits for running handlers and for open [`complete_later`](crate::Ctx::complete_later) calls before it
-    /// moves or splits, or its node stops. Default: 10 s. A time above one hour counts as one hour.
+    /// moves or splits, or its node stops. Default: 10 s. A time above one hour counts as one hour, with a warning.
     ///
     /// The time counts from the beginning of the wait. Handlers get at least half of it after the calls. Work that takes longer is cut off,
     /// and runs again as after a crash. Meanwhile, further messages for the slow handlers wait, and so
     /// do the reminders of types with open calls. The process needs one and a half times as long to stop.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
-        self.drain_timeout = timeout.min(Duration::from_secs(3_600));
+        self.drain_timeout = timeout;
         self
     }
 

@@ -29,7 +29,7 @@ const QUESTIONS_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 1 << 10;
 
 /// How long a node continues one look-up.
-const QUESTION_MAX: Duration = Duration::from_secs(3_600);
+pub(crate) const QUESTION_MAX: Duration = Duration::from_secs(3_600);
 
 /// A message from a client to its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -63,6 +63,14 @@ struct Read {
 impl Batch {
     /// Collects posts that have one type of message.
     pub(crate) fn new(posts: Vec<(Address, StoredMessage)>, window: usize) -> Self {
+        if window.min(posts.len()) > WINDOW_MAX {
+            tracing::warn!(
+                items = posts.len(),
+                allowed = WINDOW_MAX,
+                "the window of a fan-out is too large, so fewer items run at a time; set a smaller one"
+            );
+        }
+
         let none =
             || StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new(), seed: None };
         let message = posts.first().map_or_else(none, |(_, message)| message.clone());

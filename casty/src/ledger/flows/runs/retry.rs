@@ -1,5 +1,6 @@
 //! The policy of an attempt.
 
+use std::sync::Once;
 use std::time::Duration;
 
 use crate::base::line;
@@ -47,7 +48,8 @@ impl Retry {
     }
 
     /// Sets the delay after the first failure, which doubles with each further one up to `longest`. The defaults are one second and ten
-    /// minutes. A delay has at least a millisecond, and at most an hour.
+    /// minutes. A delay has at least a millisecond, and at most an hour. A longer one is shortened with a warning in the
+    /// log, so use [`sleep`](crate::durable::Run::sleep) between two steps to retry after days.
     #[must_use]
     pub const fn delays(self, first: Duration, longest: Duration) -> Self {
         Self { first_delay: first, longest_delay: longest, ..self }
@@ -68,7 +70,14 @@ impl Retry {
             return None;
         }
         let doubled = self.first_delay.max(Duration::from_millis(1)).saturating_mul(1 << (failures.clamp(1, 32) - 1));
-        Some(doubled.min(self.longest_delay).clamp(Duration::from_millis(1), RETRY_DELAY_MAX).as_millis() as u64)
+        let delay = doubled.min(self.longest_delay);
+        if delay > RETRY_DELAY_MAX {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| {
+                tracing::warn!(pause = ?delay, allowed = ?RETRY_DELAY_MAX, "a delay of `Retry::delays` is too long, so its step retries earlier; use `sleep` between two steps instead; this is logged once");
+            });
+        }
+        Some(delay.clamp(Duration::from_millis(1), RETRY_DELAY_MAX).as_millis() as u64)
     }
 }
 

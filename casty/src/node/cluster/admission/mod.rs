@@ -98,6 +98,17 @@ impl Admission {
         bootstrap.charter().is_some_and(|charter| usize::from(charter.groups) != of_terms(charter))
     }
 
+    /// Logs a warning if this node is set to another number of replicas than its cluster was founded with.
+    pub(crate) fn warn_of_other_replicas(&self, charter: &Charter) {
+        let wanted = self.bootstrap.lock().terms().replicas;
+        if wanted != charter.replicas {
+            tracing::warn!(
+                replicas = charter.replicas,
+                "this node has `replicas` set to {wanted}, but a cluster keeps the number that it was founded with; set that number"
+            );
+        }
+    }
+
     /// Looks for the other founders.
     pub(crate) fn search(&self) -> Option<Outcome> {
         let candidates = self.candidates();
