@@ -95,6 +95,10 @@ impl Membership {
     fn fire_timers(&mut self) {
         let now = Instant::now();
         while let Some(timer) = self.timers.pop_due(now) {
+            if self.is_refuted(&timer) {
+                // foca would tell the member that it is down all the same, and the member would warn and rejoin.
+                continue;
+            }
             if let Timer::RemoveDown(member) = &timer {
                 self.observed.lock().known.remove(&member.id);
             }
@@ -105,6 +109,12 @@ impl Membership {
             self.announce_at = now + self.mesh.timings.announce_every;
             self.announce_to_seeds();
         }
+    }
+
+    /// Returns whether a timer belongs to a suspicion to which the member has objected in time.
+    fn is_refuted(&self, timer: &Timer<Member>) -> bool {
+        let Timer::ChangeSuspectToDown { member_id, incarnation, .. } = timer else { return false };
+        self.foca.iter_members().any(|member| member.id() == member_id && member.incarnation() > *incarnation)
     }
 
     /// Asks two seeds for the other nodes, even if this node believes that the seeds are down.

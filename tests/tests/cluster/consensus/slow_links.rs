@@ -129,6 +129,8 @@ async fn a_node_that_slows_down_gradually_disturbs_neither_calls_nor_gossip() {
             () = slow_down => {}
             () = eventually(Duration::from_secs(600), "the test ends", is_missed) => panic!("{healthy} is declared down"),
         }
+        let members = setup.cluster.node(1).members();
+        assert!(members.iter().all(|member| member.bump == 0), "a node has rejoined: {members:?}");
         let findings = setup.findings().await;
         assert!(
             matches!(&findings[..], [(Status::Degraded, text)] if text.contains(&format!("node-{slow}"))),
