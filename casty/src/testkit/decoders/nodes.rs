@@ -107,8 +107,10 @@ pub fn guard(bytes: &[u8]) -> bool {
             }
             check::<RunRow>(body)
         }
-        Some((17, body)) => {
-            let decode = |body: &[u8]| RunRow::of(body).ok().flatten().filter(|run| run.course().is_some());
+        Some((kind @ (17 | 20), body)) => {
+            // A run is also whole without the starter at its end, so the two forms have a kind each.
+            let has_kind = |run: &RunRow| run.course().is_some_and(|course| course.starter.is_some() == (*kind == 20));
+            let decode = |body: &[u8]| RunRow::of(body).ok().flatten().filter(has_kind);
             if let Some(run) = decode(body) {
                 drop((run.trouble(), run.cut_at(), History::of(&run, &run.tail, run.state())));
             }
@@ -323,7 +325,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Steer(Steer::Cancel { name: name.clone(), began: 1 << 40, is_forced: true }))),
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
-        [&[17], &*samples::scheduled(run_row()).pack()].concat(),
+        [&[20], &*samples::scheduled(run_row()).pack()].concat(),
         [&[17], &*samples::fanning(run_row()).pack()].concat(),
         encoded(&(13_u8, message.clone().into_child().awaited_by(&caller))),
         encoded(&(13_u8, StoredMessage::cancelling(&step.clone().of_item(7)))),
