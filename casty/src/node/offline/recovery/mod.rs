@@ -19,7 +19,7 @@ pub(super) use self::families::Offline;
 use super::archive::Scratch;
 use super::inspection::Known;
 use super::inspection::{commands_after_snapshot, known};
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
+use crate::base::{CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, line};
 use crate::codec::encode;
 use crate::entity::controls::{Controls, PAUSES_MAX};
 use crate::entity::table::Replay;
@@ -317,7 +317,9 @@ fn recover_into(mut plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster
             let commands = if group == GroupId::META { decisions.clone() } else { Vec::new() };
             take_over(&*stores.log(group)?, me, 0, commands).await?;
         }
-        if controls.is_some() {
+        // Work that starts before the node knows its level would get new idempotency keys.
+        let has_seeds = level.as_ref().is_some_and(|(number, _)| *number >= Level::SEEDS);
+        if controls.is_some() || has_seeds {
             pauses::save_in_snapshot(&*stores.log(GroupId::META)?, &charter).await.map_err(io::Error::other)?;
         }
 

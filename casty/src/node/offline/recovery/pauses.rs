@@ -38,7 +38,7 @@ pub(super) fn pause_all(known: &Known) -> Result<(Controls, Vec<String>), Recove
     Ok((controls, names))
 }
 
-/// Moves the meta group's whole log into its snapshot, so that the node knows the pauses before it knows any type.
+/// Moves the meta group's whole log into its snapshot, so that the node knows its pauses and its level from the start.
 ///
 /// Otherwise a data group could elect its leader first, and trust an empty node that announces no pauses.
 pub(super) async fn save_in_snapshot(log: &dyn LogStore, charter: &Charter) -> Result<(), BoxError> {
