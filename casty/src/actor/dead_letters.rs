@@ -2,22 +2,17 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
-use tokio::time::Instant;
 
 use super::{Message, Topic, meters};
-use crate::base::label;
 use crate::base::meters::Counter;
+use crate::base::{LogThrottle, label};
 
 /// How many dead letters are kept for a slow subscriber. After that the subscriber misses the oldest ones, and learns how
 /// many it missed.
 const BACKLOG: usize = 256;
-
-/// The log gets at most one dead letter of each reason in this time.
-const LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// A message that was not handled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,14 +93,7 @@ pub struct DeadLetters {
     meters: [Counter; DeadReason::ALL.len()],
     receivers: broadcast::Sender<DeadLetter>,
     topic: Topic<DeadLetter>,
-    warnings: [Mutex<LastWarning>; DeadReason::ALL.len()],
-}
-
-#[derive(Default)]
-struct LastWarning {
-    at: Option<Instant>,
-    /// The dead letters since then.
-    not_logged: u64,
+    warnings: [Mutex<LogThrottle>; DeadReason::ALL.len()],
 }
 
 impl DeadLetters {
@@ -151,15 +139,7 @@ impl DeadLetters {
     /// Logs a dead letter, unless another one with this reason was logged recently.
     #[cold]
     pub(super) fn warn(&self, reason: DeadReason, message: &'static str, actor: &dyn Fn() -> String) {
-        let mut last = self.warnings[reason as usize].lock();
-        if last.at.is_some_and(|at| at.elapsed() < LOG_PERIOD) {
-            last.not_logged += 1;
-            return;
-        }
-        last.at = Some(Instant::now());
-        let not_logged = std::mem::take(&mut last.not_logged);
-        drop(last);
-
+        let Some(not_logged) = self.warnings[reason as usize].lock().admit(1) else { return };
         tracing::warn!(
             actor = %label(&actor()),
             message_type = %label(&message),

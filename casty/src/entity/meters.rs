@@ -6,14 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
-use tokio::time::Instant;
 
 use super::controls::Work;
 use super::ranking::Ranking;
 use crate::actor::HandlerTime;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
-use crate::base::{EntityId, StableMap, Tally, label, line};
+use crate::base::{EntityId, LogThrottle, StableMap, Tally, label, line};
 use crate::cell::HandlerOutcome;
 use crate::codec::tag;
 use crate::ledger::{RunEvent, Skipped};
@@ -32,9 +31,6 @@ const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
 const FEEDS: &str = "casty_subscription_feeds";
-
-/// A node logs one dropped error of each message, and one skipped firing of each flow, in this time at most.
-const DROPPED_LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// One in this many deliveries to an entity is ranked.
 const SAMPLE_EVERY: u64 = 16;
@@ -67,25 +63,6 @@ pub(crate) struct EntityMeters {
     /// The skipped firings of each flow.
     skipped: Mutex<StableMap<&'static str, (Counter, LogThrottle)>>,
     load: Mutex<Load>,
-}
-
-/// Lets the log show one event of a kind in each [period](DROPPED_LOG_PERIOD).
-#[derive(Default)]
-struct LogThrottle {
-    logged: Option<Instant>,
-    not_logged: u64,
-}
-
-impl LogThrottle {
-    /// Takes some events. If the first one may be logged, returns how many were left out before it.
-    fn admit(&mut self, events: u64) -> Option<u64> {
-        if self.logged.is_some_and(|logged| logged.elapsed() < DROPPED_LOG_PERIOD) {
-            self.not_logged += events;
-            return None;
-        }
-        self.logged = Some(Instant::now());
-        Some(std::mem::replace(&mut self.not_logged, events - 1))
-    }
 }
 
 /// The entities with the most requests and panics since this was last taken.
