@@ -108,6 +108,8 @@ pub(super) struct Committed {
     handled: Vec<PostRange>,
     count: u64,
     pub(super) level: u16,
+    /// The number of the row that waits for an operator.
+    pub(super) held: Option<Number>,
     pub(super) is_outbox_full: bool,
     pub(super) last_maker: Option<Maker>,
     pub(super) left_open: Option<Shared<Completing>>,
@@ -169,7 +171,7 @@ impl Rows for Table {
             due,
             failures: 0,
             is_suspect: false,
-            is_held: false,
+            is_held: self.0.lock().held == Some(number),
             content,
         }))
     }

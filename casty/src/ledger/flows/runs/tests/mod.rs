@@ -133,10 +133,10 @@ impl Play {
         record
     }
 
-    /// Returns the answer with which the future of the last firing ends.
+    /// Returns the answer with which the future of the last firing ends. An unstorable value gives none.
     fn take_future(&mut self) -> Option<StoredMessage> {
         let future = self.stage.group.table.0.lock().left_open.take()?;
-        Some(future.now_or_never().unwrap().unwrap())
+        future.now_or_never().unwrap().inspect_err(|why| assert!(why.is_unstorable_value(), "{why}")).ok()
     }
 
     fn cancel(&mut self, key: RunKey, is_forced: bool) -> String {

@@ -21,11 +21,13 @@ enum Flaw {
     Broken,
     /// The value of an attempt is too large.
     Large,
+    /// Each try of an attempt fails, so it gives up.
+    GivesUp,
     /// The undo never succeeds.
     BadUndo,
 }
 
-const KINDS: [(Step, Flaw); 16] = [
+const KINDS: [(Step, Flaw); 17] = [
     (Step::With, Flaw::None),
     (Step::Sleep, Flaw::None),
     (Step::Until, Flaw::Broken),
@@ -40,6 +42,7 @@ const KINDS: [(Step, Flaw); 16] = [
     (Step::Attempt(Undo::Needless), Flaw::None),
     (Step::Attempt(Undo::Function), Flaw::None),
     (Step::Attempt(Undo::Function), Flaw::Large),
+    (Step::Attempt(Undo::Function), Flaw::GivesUp),
     (Step::Attempt(Undo::Function), Flaw::BadUndo),
     (Step::Optional(Undo::Function), Flaw::None),
 ];
@@ -58,6 +61,8 @@ struct Facts {
     skipped: BTreeSet<usize>,
     /// The step of the future that runs, whether that is its undo, and whether it ends with an `Err`.
     future: Option<(usize, bool, bool)>,
+    /// Whether the run waits for an operator, because a value cannot be stored.
+    is_held: bool,
     is_cancelled: bool,
     is_forced: bool,
     is_deleted: bool,
@@ -75,7 +80,7 @@ struct World {
     now: SystemTime,
     delivered: u64,
     /// The result of the future that runs, and the number of its row.
-    result: Option<(StoredMessage, Number)>,
+    result: Option<(Option<StoredMessage>, Number)>,
     facts: Facts,
     path: Vec<Event>,
 }
@@ -182,6 +187,7 @@ impl Search<'_> {
                 }
                 certain.extend(run.withdraws().then_some(Event::Withdraw));
             }
+            (None, None) if facts.is_held => {}
             (None, None) if self.needs_deleted_entity(facts, &run) => possible.push(Event::Abandon),
             (None, None) if is_due => with_future(Event::Fire),
             (None, None) if is_hopeless || run.undoing().is_none() && flaw == Some(Flaw::Broken) => {}
@@ -214,9 +220,14 @@ impl Search<'_> {
                 } else if !fails {
                     facts.paid.insert(place);
                 }
-                let result = world.result.take().map(|(result, _)| result);
-                let guard = ReminderGuard { result, ..self.play.stage.firing(&self.key.name()) };
-                self.fire(&mut world, Guard::Reminder(guard), ends);
+                let (result, number) = world.result.take().unwrap();
+                assert_eq!(result.is_none(), !fails && !is_undo && self.flaws[place] == Flaw::Large);
+                if result.is_some() {
+                    let guard = ReminderGuard { result, ..self.play.stage.firing(&self.key.name()) };
+                    self.fire(&mut world, Guard::Reminder(guard), ends);
+                } else {
+                    self.play.stage.group.table.0.lock().held = Some(number);
+                }
             }
             Event::Answer(ends) => {
                 let guard = self.play.guard_of_post(self.play.post().unwrap());
@@ -284,6 +295,11 @@ impl Search<'_> {
             world.result = None;
         }
         let table = self.play.stage.group.table.0.lock().clone();
+        let is_held = number.is_some() && table.held == number;
+        if std::mem::replace(&mut world.facts.is_held, is_held) {
+            let releases = matches!(event, Event::Cancel | Event::Force) && self.must_stop(&world.facts);
+            assert_eq!(is_held, !releases, "only the cancel of an operator ends a hold");
+        }
         World { table, now: self.play.stage.now, delivered: self.play.delivered, ..world }
     }
 
@@ -299,6 +315,7 @@ impl Search<'_> {
         let by_flaw = firing.future.and_then(|(place, is_undo)| match (self.flaws[place], is_undo) {
             (Flaw::BadUndo, true) => Some(Ends::Failing),
             (Flaw::Large, false) if ends == Ends::Well => Some(Ends::Large),
+            (Flaw::GivesUp, false) if ends == Ends::Well => Some(Ends::Failing),
             _ => None,
         });
         if let Some(ends) = by_flaw {
@@ -321,7 +338,7 @@ impl Search<'_> {
             facts.begun.insert(place);
             facts.requests.insert(place);
         }
-        world.result = Some((self.play.take_future().unwrap(), self.play.stage.firing(&self.key.name()).number));
+        world.result = Some((self.play.take_future(), self.play.stage.firing(&self.key.name()).number));
     }
 
     fn check_order(&self, facts: &Facts, undone: usize) {
@@ -361,7 +378,7 @@ impl Search<'_> {
             Some(undoing) => {
                 assert_eq!(self.flaws[usize::from(undoing.below) - 1], Flaw::BadUndo, "an undo is never made")
             }
-            None if self.needs_deleted_entity(facts, run) => {}
+            None if facts.is_held || self.needs_deleted_entity(facts, run) => {}
             None => {
                 assert_eq!(self.flaws.get(usize::from(run.steps)), Some(&Flaw::Broken), "a run does not end");
                 assert!(!self.must_stop(facts), "a cancel has no effect");
