@@ -33,6 +33,8 @@ struct Session {
     database: Option<Arc<Database>>,
     /// The session that `on_stop` opens.
     heir: Option<EntityRef<Session>>,
+    /// The session that `on_stop` asks.
+    hub: Option<EntityRef<Session>>,
 }
 
 #[actor(name = "slow_stops.Session", messages = "slow_stops")]
@@ -52,6 +54,11 @@ impl Session {
     }
 
     #[message]
+    fn report_to(&mut self, hub: EntityRef<Session>) {
+        self.hub = Some(hub);
+    }
+
+    #[message]
     async fn work(&mut self, time: Duration) {
         sleep(time).await;
     }
@@ -65,6 +72,10 @@ impl Session {
         if let Some(heir) = &self.heir {
             sleep(SECOND).await;
             heir.open().send().await.unwrap();
+        }
+        if let Some(hub) = &self.hub {
+            sleep(SECOND / 10).await;
+            hub.open().await.unwrap();
         }
         let Some(database) = &self.database else { return };
         let _connection = database.connections.acquire().await.unwrap();
@@ -221,6 +232,26 @@ async fn a_node_that_is_alone_waits_for_an_entity_that_a_hook_starts_in_another_
     sessions.entity("0").bequeath(sessions.entity(far)).await.unwrap();
     stage.stop_leader().await;
     assert_eq!(*stage.database.saved.borrow(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_can_ask_an_entity_that_has_a_hook_too() {
+    for groups in [1, 6] {
+        let mut stage = Stage::start(3, groups, UNLIMITED, SECOND / 10).await;
+        let ids = (0..).map(|id: u32| id.to_string());
+        let is_here = |id: &String| stage.cluster.leader_now(stage.sessions.group_of(id), 0) == Some(stage.leader);
+        let here: Vec<_> = ids.filter(is_here).take(20).map(|id| stage.sessions.entity(id)).collect();
+        for pair in here.chunks(2) {
+            pair[0].open().await.unwrap();
+            pair[0].report_to(pair[1].clone()).await.unwrap();
+        }
+
+        stage.stop_leader().await;
+
+        for pair in here.chunks(2) {
+            assert_eq!(pair[0].stops().await, Ok(1), "with {groups} groups");
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

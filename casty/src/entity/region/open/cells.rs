@@ -80,6 +80,8 @@ pub(super) struct Entity {
     is_singleton: bool,
     /// Whether the cell counts among the [`Endings`] that are under way.
     is_ending: bool,
+    /// Whether a cell that is ending has asked it, so that it starts in spite of a hand-over.
+    pub(super) is_awaited: bool,
     waiting: Vec<Accepted>,
     cell: Option<Cell>,
     /// The time of its entry in `checks`, if it has one.
@@ -142,6 +144,7 @@ impl Cells {
             phase,
             is_singleton: false,
             is_ending: false,
+            is_awaited: false,
             waiting: Vec::new(),
             cell: None,
             check_at: None,
@@ -379,6 +382,7 @@ impl Entity {
             begin_with_guard: self.waiting.first().is_some_and(|first| Guard::has_tag(first.request.tag)),
             begin_with_repair: self.waiting.first().is_some_and(|first| first.request.tag == PUT),
             are_of_runner: !self.waiting.is_empty() && self.waiting.iter().all(Accepted::is_of_runner),
+            are_awaited: self.is_awaited,
         }
     }
 
@@ -391,6 +395,11 @@ impl Entity {
     pub(super) fn hold(&mut self) -> Vec<Accepted> {
         self.phase = Phase::HeldForNextLeader;
         std::mem::take(&mut self.waiting)
+    }
+
+    /// Records that a held entity is loaded here after all.
+    pub(super) fn load(&mut self) {
+        self.phase = Phase::Loading;
     }
 
     /// Records that the cell has ended. If it has left deliveries, this takes the waiting requests, which must not overtake them.

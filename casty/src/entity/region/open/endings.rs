@@ -25,6 +25,8 @@ pub(super) struct Endings {
     pace: Pace,
     /// The newest cell that has had its turn.
     newest: CellKey,
+    /// The cells under way that have had a turn, unlike those that started during the pause.
+    in_turn: usize,
     has_progressed: bool,
 }
 
@@ -76,6 +78,12 @@ impl Endings {
     pub(super) fn began(&mut self, key: CellKey, now: Instant) {
         self.pace.began(key, self.under_way, now);
         self.under_way += 1;
+        self.in_turn += usize::from(key <= self.newest);
+    }
+
+    /// Returns whether a cell from before the pause is still ending.
+    pub(super) fn has_earlier_cells(&self) -> bool {
+        self.in_turn > 0
     }
 
     /// Notes that a cell has come closer to its end.
@@ -86,6 +94,8 @@ impl Endings {
 
     pub(super) fn ended(&mut self, key: CellKey, now: Instant) {
         self.under_way -= 1;
+        // A cell that started during one pause may end during the next.
+        self.in_turn = self.in_turn.saturating_sub(usize::from(key <= self.newest));
         self.pace.ended(key, now);
         self.progressed(key);
     }

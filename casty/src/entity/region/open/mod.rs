@@ -277,11 +277,15 @@ impl OpenRegion {
             return self.refuse([accepted], &NoCell::Moves, ready);
         }
         let (shard, is_of_runner) = (id.session.shard, accepted.is_of_runner());
-        let wanted = Wanted { key: self.cells.next_key(), entity_type, shard, id: entity, is_of_runner };
+        let wanted =
+            Wanted { key: self.cells.next_key(), entity_type, shard, id: entity, is_of_runner, is_awaited: false };
         let key = match found.map_or_else(|| self.activate(now, wanted, ready), Ok) {
             Ok(key) => key,
             Err(why) => return self.refuse([accepted], &why, ready),
         };
+        if is_urgent && self.starts.leaving == Some(Leaving::HandOver) {
+            self.start_for_ending_caller(now, key, &accepted, ready);
+        }
         let Some(entity) = self.cells.get(key) else { return };
         if entity.phase() == Phase::HeldForNextLeader
             && let Some(outcome) = self.starts.instead_of_waiting(&accepted, is_urgent)
@@ -327,6 +331,41 @@ impl OpenRegion {
                 reasons::undelivered(why, &accepted, &self.starts.opening.node),
                 &mut ready.answers,
             ),
+        }
+    }
+
+    /// Lets an entity start during a hand-over if a cell that is ending asks it. The hand-over waits for that cell, so
+    /// the ask cannot wait for the next leader.
+    #[cold]
+    fn start_for_ending_caller(&mut self, now: Instant, key: CellKey, accepted: &Accepted, ready: &mut Ready) {
+        let has_ending_caller = accepted.request.lineage.callers().iter().any(|caller| {
+            match self.cells.find(caller.request.session.entity_type, &caller.entity) {
+                Some(caller) => self.cells.get(caller).is_some_and(|caller| caller.phase() == Phase::Finishing),
+                // A hook of another group may also be a timer, which must not keep this group from moving.
+                None => self.cells.endings().has_earlier_cells(),
+            }
+        });
+        let Some(entity) = self.cells.get(key) else { return };
+        // An entity that is held for another reason must not be loaded again and again.
+        if !has_ending_caller || entity.is_awaited {
+            return;
+        }
+        entity.is_awaited = true;
+
+        let session = accepted.id().session;
+        let wanted = Wanted {
+            key,
+            entity_type: session.entity_type,
+            shard: session.shard,
+            id: entity.id(),
+            is_of_runner: false,
+            is_awaited: true,
+        };
+        if entity.phase() == Phase::HeldForNextLeader
+            && let Ok(Some(load)) = self.starts.plan(now, wanted, ready)
+        {
+            entity.load();
+            ready.loads.push(load);
         }
     }
 
@@ -427,7 +466,9 @@ impl OpenRegion {
 
     fn loaded(&mut self, now: Instant, starting: &Starting, loaded: Loaded, ready: &mut Ready) {
         let (key, mut stored) = (starting.key, None);
-        let requests = self.cells.get(key).map(|entity| entity.requests()).unwrap_or_default();
+        let mut requests = self.cells.get(key).map(|entity| entity.requests()).unwrap_or_default();
+        // Once the pause is complete, the next leader may start the entity at any moment.
+        requests.are_awaited &= !self.is_paused();
         let started = match loaded {
             Loaded::Row(row) => self.starts.start(now, starting, row, requests, ready),
             Loaded::External(loaded) => {
@@ -475,7 +516,14 @@ impl OpenRegion {
     fn start_singletons(&mut self, now: Instant, ready: &mut Ready) {
         for name in self.starts.node.types().singletons() {
             let (id, entity_type) = (EntityId::from(name.as_str()), tag(&name));
-            let wanted = Wanted { key: self.cells.next_key(), entity_type, shard: 0, id: &id, is_of_runner: false };
+            let wanted = Wanted {
+                key: self.cells.next_key(),
+                entity_type,
+                shard: 0,
+                id: &id,
+                is_of_runner: false,
+                is_awaited: false,
+            };
             if self.starts.leaving != Some(Leaving::Stop)
                 && self.starts.owns(&name, 0, &id)
                 && self.cells.find(entity_type, &id).is_none()

@@ -60,6 +60,8 @@ pub(super) struct Wanted<'a> {
     pub(super) id: &'a EntityId,
     /// Whether a reminder or a post wants it. That can wait, so it moves its group only to a node that is known to run it.
     pub(super) is_of_runner: bool,
+    /// Whether a cell that is ending waits for it.
+    pub(super) is_awaited: bool,
 }
 
 impl Starts {
@@ -70,7 +72,7 @@ impl Starts {
         wanted: Wanted<'_>,
         ready: &mut Ready,
     ) -> Result<Option<Box<Starting>>, NoCell> {
-        let Wanted { key, entity_type, shard, id, is_of_runner } = wanted;
+        let Wanted { key, entity_type, shard, id, is_of_runner, is_awaited } = wanted;
         let (name, run, store, is_singleton, shards) = match self.node.status(entity_type) {
             TypeStatus::Known { name, run, store, single, shards } => (name, run, store, single, shards),
             TypeStatus::Undeclared => return Err(NoCell::Later),
@@ -84,7 +86,7 @@ impl Starts {
         if shard_of(id.as_str(), shards) != shard || !self.owns(&name, shard, id) {
             return Err(NoCell::Refused(Refusal::resharded(&name, shards)));
         }
-        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
+        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() && !is_awaited {
             return Ok(None);
         }
         if is_singleton {
@@ -136,7 +138,7 @@ impl Starts {
                 ))));
             }
         }
-        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
+        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() && !requests.are_awaited {
             return Ok(None);
         }
         let failed =

@@ -103,6 +103,8 @@ pub(crate) struct Requests {
     pub(crate) begin_with_repair: bool,
     /// Whether there are only reminders and posts.
     pub(crate) are_of_runner: bool,
+    /// Whether a cell that is ending waits for one of them.
+    pub(crate) are_awaited: bool,
 }
 
 /// An event for the core.
