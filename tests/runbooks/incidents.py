@@ -527,6 +527,8 @@ def run_a_mirror(stage: Stage) -> None:
         stage.run(f"ssh {machine} systemctl start --no-block shop")
     stage.follow("The cluster is restored")
     expect_mirrored(stage, "customer", everybody)
+    for entity_type in ["customer", "email", "order", "show", "theatre"]:
+        stage.run(f"casty resume {entity_type}")
     stage.run("casty status --wait 2m")
 
     stage.follow("Retire", 1)
@@ -559,6 +561,7 @@ def erase_a_customer(stage: Stage) -> None:
     stage.database.start()
     stage.follow("Set up", 1, 2, page="mirrors")
     stage.follow("After the loss of all machines", 4, 5, page="restore-to-a-time")
+    stage.run("casty status --wait 2m")
     before = archived_time(stage)
     export = f"casty export account {customer} --at {before}"
     stage.call(f"{customer}/deposit", {"cents": 1})
