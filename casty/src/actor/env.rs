@@ -14,6 +14,7 @@ use super::dead_letters::DeadLetters;
 use super::provided::Provided;
 use super::remote::{Entered, Exchange, Naming};
 use super::reply::Sweeper;
+use super::stop_queue::StopQueue;
 use crate::ledger::CLOCK_TOLERANCE;
 
 /// The default timeout of asks.
@@ -47,6 +48,7 @@ pub struct Env {
     is_test_kit: AtomicBool,
     /// The types of actors that were warned of a difference to entities, each with the method of `Ctx`.
     warned: Mutex<Vec<(&'static str, &'static str)>>,
+    pub(crate) stop_queue: StopQueue,
 }
 
 impl Env {
@@ -76,6 +78,7 @@ impl Env {
             turns: OnceLock::new(),
             is_test_kit: AtomicBool::new(false),
             warned: Mutex::default(),
+            stop_queue: StopQueue::default(),
         })
     }
 

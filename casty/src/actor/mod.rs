@@ -51,6 +51,7 @@ mod send;
 mod shutdown;
 mod spawn;
 mod stash;
+pub(crate) mod stop_queue;
 mod supervision;
 mod system;
 mod target;

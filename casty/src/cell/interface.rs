@@ -130,6 +130,9 @@ pub(crate) trait Host: GroupView + 'static {
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
+    /// Notes that an `on_stop` gets more time, because hooks ahead of it still finish.
+    fn extended_on_stop(&self) {}
+
     /// Counts an `on_stop` that has failed or timed out.
     fn lost_on_stop(&self) {}
 

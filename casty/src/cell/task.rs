@@ -5,6 +5,7 @@
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -24,6 +25,7 @@ use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Unde
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::{self, Held};
+use crate::actor::stop_queue::STOP_MAX;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
@@ -42,9 +44,6 @@ const LONG_HANDLER: Duration = Duration::from_millis(1);
 
 /// The region delivers a waiting repair at once, unless it has no room for it. A singleton then begins without it.
 const REPAIR_ARRIVES_WITHIN: Duration = Duration::from_millis(100);
-
-/// How long `on_stop` may run when an entity is passivated. New requests for the entity wait meanwhile.
-const STOP_MAX: Duration = Duration::from_secs(5);
 
 const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
 
@@ -876,7 +875,7 @@ impl CellTask {
         self.asker = Asker::Plain;
         self.ledger().discard();
         let before = self.records.version();
-        let ran = self.run_on_stop(STOP_MAX).await;
+        let ran = self.run_on_stop(End::Passivated).await;
         let sends = self.last_sends();
         // A run that `on_stop` woke would load the entity again, which would stop again, without end.
         self.ledger().wake_none();
@@ -907,7 +906,7 @@ impl CellTask {
         // These belong to a handler that was cancelled. It runs again on the next leader.
         drop(self.scope.take());
         self.ledger().discard();
-        let ran = self.run_on_stop(Duration::MAX).await;
+        let ran = self.run_on_stop(End::Stopped).await;
         let has_sent = !self.last_sends().is_empty() || self.ledger().has_own();
         let mut is_unchanged =
             || caught(|| Ok(self.recorder().next_change(&[], Stores::Changed)?)).is_ok_and(|change| change.is_none());
@@ -922,18 +921,25 @@ impl CellTask {
     }
 
     /// Runs `on_stop`. Returns whether the actor has one, or why it has not finished. The wait for a thread does not
-    /// count towards `limit`.
-    async fn run_on_stop(&mut self, limit: Duration) -> Result<bool, BoxError> {
+    /// count towards its time.
+    async fn run_on_stop(&mut self, end: End) -> Result<bool, BoxError> {
         if self.phase == Phase::New {
             return Ok(false);
         }
         let Some(stopped) = self.instance.on_stop() else { return Ok(false) };
         self.shared.may_block.begin(None).await;
         self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), None);
-        match timeout(limit, AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind()).await {
-            Ok(Ok(())) => Ok(true),
-            Ok(Err(panic)) => Err(format!("on_stop panicked: {}", Failure::from_panic(panic).reason).into()),
-            Err(_) => Err(format!("on_stop was cancelled, because it took more than {limit:?}").into()),
+
+        let hook = pin!(AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind());
+        let ended = match end {
+            End::Passivated => self.shared.env.stop_queue.run(hook, || self.host.extended_on_stop()).await,
+            // No request waits for this instance.
+            End::Stopped => Some(hook.await),
+        };
+        match ended {
+            Some(Ok(())) => Ok(true),
+            Some(Err(panic)) => Err(format!("on_stop panicked: {}", Failure::from_panic(panic).reason).into()),
+            None => Err(format!("on_stop was cancelled, because it took more than {STOP_MAX:?}").into()),
         }
     }
 

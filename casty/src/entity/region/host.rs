@@ -273,6 +273,10 @@ impl Host for CellHost {
         self.meters.deleted();
     }
 
+    fn extended_on_stop(&self) {
+        self.region.note_progress();
+    }
+
     fn lost_on_stop(&self) {
         self.meters.lost_on_stop();
     }

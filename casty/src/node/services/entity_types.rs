@@ -75,7 +75,7 @@ impl<A: Actor> StartEntities<A> {
     }
 
     /// Sets how long an entity of this type may be idle before its node removes it from memory. The entity's `on_stop` runs
-    /// first. Requests that arrive during `on_stop` wait for up to five seconds, so `on_stop` should not ask the entity itself.
+    /// first. Requests that arrive during `on_stop` wait for it, so `on_stop` should not ask the entity itself.
     /// The next request loads the entity from its state, as after a failover: only fields that are not persistent are lost.
     ///
     /// Each node uses the last setting of its own program, and looks for idle entities once a second. Default: two minutes. With

@@ -171,7 +171,22 @@ async fn hooks_that_only_wait_do_not_wait_for_each_other() {
     assert!(took < 25 * SECOND, "{took:?}");
 }
 
-/// The database saves 250 sessions a second. So 1,024 hooks at a time keep to their time limit, and many more do not.
+#[tokio::test(start_paused = true)]
+async fn the_wait_for_a_small_connection_pool_does_not_count_towards_the_time_limit() {
+    for (nodes, groups, sessions) in [(3, 1, 1_000), (1, 4, 3_600)] {
+        let mut stage = Stage::start(nodes, groups, 10, SECOND / 10).await;
+        stage.open(sessions).await;
+
+        stage.stop_leader().await;
+
+        assert_eq!(*stage.database.saved.borrow(), sessions);
+        if nodes > 1 {
+            assert_eq!(stage.committed().await, sessions);
+        }
+    }
+}
+
+/// The database saves 250 sessions a second.
 #[tokio::test(start_paused = true)]
 async fn a_node_leaves_although_its_hooks_queue_for_more_than_a_minute() {
     let mut stage = Stage::start(3, 1, 25, SECOND / 10).await;

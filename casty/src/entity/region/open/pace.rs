@@ -1,7 +1,7 @@
 //! Limits how fast the `on_stop` hooks of a region start.
 //!
 //! Hooks that only wait can all run together. Hooks that share something, such as the CPU or a connection pool, queue
-//! for it, and would exceed their time limit if too many ran. So the region compares the duration of the latest hooks
+//! for it, and keep the callers of their entities waiting. So the region compares the duration of the latest hooks
 //! with that of the first ones, and starts more only while that makes them no slower.
 
 use std::time::Duration;
