@@ -45,7 +45,7 @@ pub struct RoundReport {
     pub rollouts: usize,
     /// The number of transfers that flows have made or undone.
     pub transfers: usize,
-    /// What the provider has paid, before and after the restore.
+    /// The payments of the provider, before and after the restore.
     pub payments: Audit,
     /// The number of data groups after the faults.
     pub groups: usize,

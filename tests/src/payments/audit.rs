@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::payer::OWED;
 use super::provider::{Cause, History, Payment, Request};
 
-/// What the provider has paid. Each map counts payments by their cause.
+/// The payments of the provider. Each map counts payments by their cause.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Audit {
     /// The number of payments that the purchases owe.

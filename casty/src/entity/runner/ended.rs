@@ -214,7 +214,10 @@ impl Ended {
 
         self.bytes = self.bytes.map(|bytes| bytes.saturating_sub(dropped));
         excess.retain(|_, left| *left > 0);
-        Ok(next.filter(|_| !excess.is_empty()).map(|from| Pass::Dropping { from, excess }))
+        if excess.is_empty() {
+            return Ok(None);
+        }
+        Ok(next.map(|from| Pass::Dropping { from, excess }))
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) struct Firing {
     number: Number,
     /// The content of its row, without the seed.
     reminder: StoredReminder,
-    /// What follows that content, if the row says already that the firing is open.
+    /// The bytes after that content, if the row says already that the firing is open.
     open: Option<OpenFiring>,
     /// Whether the handler gets the result of `complete_later`.
     is_result: bool,

@@ -14,7 +14,7 @@ use crate::ledger::{InvocationId, Ledger, Operation, Refusal, Space, StoredMessa
 /// How many queued runs are read at a time.
 const PAGE_RUNS: usize = 256;
 
-/// What has started a run.
+/// The cause of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Starter {
     /// The hash of a reminder's name.

@@ -93,7 +93,7 @@ pub(crate) enum Answer {
     Notices(Box<Vitals>, Box<Concerns>, Troubles, Notices),
 }
 
-/// What a node reports from level 4 on.
+/// The parts that a node reports from level 4 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Notices {
     pub(super) losses: Vec<Loss>,
