@@ -173,6 +173,7 @@ fn certify(cert_file: &Path, key_file: &Path) -> TlsConnector {
     std::fs::write(key_file, key.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certified.cert.der().clone()).unwrap();
+    #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     Arc::new(builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots).with_no_client_auth())
         .into()

@@ -89,6 +89,7 @@ fn tls(folder: &Folder) -> Arc<ServerConfig> {
     folder.create_certificates();
     let chain = vec![CertificateDer::from_pem_file(folder.path("localhost.pem")).unwrap()];
     let key = PrivateKeyDer::from_pem_file(folder.path("localhost.key")).unwrap();
+    #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
     let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     config
         .with_safe_default_protocol_versions()

@@ -22,6 +22,9 @@ async fn main() -> Result<(), BoxError> {
     if let [name, seeds @ ..] = &args[..] {
         return node::run(name, seeds).await;
     }
+    // This panics if a dependency has enabled a second provider of cryptography.
+    #[allow(deprecated, reason = "many programs and libraries still call it")]
+    drop(rustls::ClientConfig::builder());
     local::greet().await?;
     tokio::time::timeout(LIMIT, console::load()).await??;
     tokio::time::timeout(LIMIT, cluster::run()).await?

@@ -94,7 +94,9 @@ impl Process {
     /// Makes all further requests with HTTPS, and trusts this CA.
     pub(crate) fn use_https(&mut self, ca_pem: &str) {
         let roots = RootCerts::new_with_certs(&[Certificate::from_pem(ca_pem.as_bytes()).unwrap()]);
-        self.agent = agent(TlsConfig::builder().root_certs(roots).build());
+        #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
+        let provider = rustls::crypto::ring::default_provider().into();
+        self.agent = agent(TlsConfig::builder().unversioned_rustls_crypto_provider(provider).root_certs(roots).build());
         self.url = self.url.replace("http:", "https:");
     }
 

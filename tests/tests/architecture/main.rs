@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod cell;
+mod dependencies;
 mod guide;
 mod http;
 mod limits;

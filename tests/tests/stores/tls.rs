@@ -36,6 +36,7 @@ async fn connect(server: &Postgres, trusted: &Authority) -> Result<PostgresStore
 pub(crate) fn client(server: &Postgres, trusted: &Authority) -> (Config, MakeRustlsConnect) {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.der().clone()).unwrap();
+    #[allow(deprecated, reason = "users write this, and it panics if there are two providers")]
     let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     let settings: Config = format!("{} sslmode=require", server.settings_of_port()).parse().unwrap();
     (settings, MakeRustlsConnect::new(tls))

@@ -14,6 +14,7 @@ use object_store::client::{
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig, RetryError};
+use rustls::crypto::{CryptoProvider, ring};
 use ureq::Agent;
 use ureq::http::{Request, Response, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
@@ -195,7 +196,10 @@ struct Http {
 
 impl Http {
     fn new(patience: Duration) -> Result<Self, ArchiveError> {
-        let tls = TlsConfig::builder().root_certs(authorities()?).build();
+        // A program that has installed a provider may be required to use it.
+        #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
+        let provider = CryptoProvider::get_default().cloned().unwrap_or_else(|| ring::default_provider().into());
+        let tls = TlsConfig::builder().unversioned_rustls_crypto_provider(provider).root_certs(authorities()?).build();
         let config =
             Agent::config_builder().max_redirects(0).http_status_as_error(false).max_idle_connections_per_host(8);
         let config = config.tls_config(tls).timeout_connect(Some(patience / 6)).timeout_global(Some(patience));

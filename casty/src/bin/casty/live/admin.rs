@@ -10,6 +10,7 @@ use std::{env, thread};
 
 use casty::config::parse::{self, ParseError, TokenForm};
 use clap::Args;
+use rustls::crypto::ring;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use ureq::http::{Response, Uri};
@@ -99,7 +100,8 @@ impl Access {
                 Exit::Usage.because("cannot call the cluster without a token; set `--token-file` or `CASTY_TOKEN_FILE`")
             })?,
         };
-        let mut tls = TlsConfig::builder();
+        #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
+        let mut tls = TlsConfig::builder().unversioned_rustls_crypto_provider(ring::default_provider().into());
         if let Some(file) = self.ca_file.clone().or_else(|| variable("CASTY_CA_FILE").map(PathBuf::from)) {
             if let Some(url) = urls.iter().find(|url| !url.starts_with("https://")) {
                 return Err(
