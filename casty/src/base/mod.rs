@@ -9,6 +9,7 @@ mod backoff;
 mod buckets;
 mod collect;
 pub(crate) mod disk_wait;
+mod error;
 mod hash;
 mod ids;
 mod level;
@@ -37,6 +38,7 @@ pub use backoff::Backoff;
 #[cfg(feature = "cluster")]
 pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
 pub(crate) use collect::CollectTree;
+pub(crate) use error::debug_as_display;
 pub(crate) use hash::stable_hash_each;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};

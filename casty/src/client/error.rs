@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use crate::actor::RegistryError;
-use crate::base::{label, line};
+use crate::base::{debug_as_display, label, line};
 use crate::net::ClusterError;
 use crate::node::ConfigError;
 
 /// Why [`Client::connect`](super::Client::connect) failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ConnectError {
     /// A setting is invalid.
@@ -35,8 +35,10 @@ pub enum ConnectError {
     },
 }
 
+debug_as_display!(ConnectError);
+
 /// Why a client can never connect again. [`Client::ended`](super::Client::ended) returns it.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientEnded {
     /// All nodes that answered have refused the client for ten seconds, because its settings do not fit theirs.
@@ -50,8 +52,10 @@ pub enum ClientEnded {
     OtherCluster,
 }
 
+debug_as_display!(ClientEnded);
+
 /// Why a look-up failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FindError {
     /// No running actor of the cluster has the name.
@@ -96,3 +100,5 @@ pub enum FindError {
         after: Duration,
     },
 }
+
+debug_as_display!(FindError);

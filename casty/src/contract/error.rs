@@ -1,11 +1,11 @@
 //! Errors of checking a contract.
 
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
 use super::ContractChange;
 use crate::actor::RegistryError;
+use crate::base::debug_as_display;
 
 /// Why a program does not match its contract, or cannot be compared with it.
 #[derive(thiserror::Error)]
@@ -55,9 +55,4 @@ pub enum ContractError {
     },
 }
 
-/// Shows the error text, because a test that returns an error prints its `Debug` output.
-impl fmt::Debug for ContractError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+debug_as_display!(ContractError);

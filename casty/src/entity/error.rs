@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crate::actor::RegistryError;
-use crate::base::{label, line};
+use crate::base::{debug_as_display, label, line};
 use crate::state::StateMismatch;
 
 /// The error that `entities(..).start()` returns.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EntityTypeError {
     /// The cluster knows the entity type with other parameters.
@@ -130,3 +130,5 @@ pub enum EntityTypeError {
         why: String,
     },
 }
+
+debug_as_display!(EntityTypeError);

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use super::ConfigError;
 use crate::actor::RegistryError;
-use crate::base::label;
+use crate::base::{debug_as_display, label};
 use crate::net::ClusterError;
 use crate::raft::RaftError;
 use crate::storage::{EntityStoreError, StoreError};
 
 /// Why [`Node::start`](super::Node::start) failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// A setting is invalid.
@@ -42,8 +42,10 @@ pub enum StartError {
     Raft(#[from] RaftError),
 }
 
+debug_as_display!(StartError);
+
 /// Why a node stopped by itself, or will never be ready. Start the node again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NotReady {
     /// The node was shut down.
@@ -83,6 +85,8 @@ pub enum NotReady {
     )]
     StateLost,
 }
+
+debug_as_display!(NotReady);
 
 /// Why a node could not leave the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

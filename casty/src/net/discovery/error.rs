@@ -1,9 +1,9 @@
 //! The error of `SrvDiscovery`.
 
-use crate::base::{BoxError, label};
+use crate::base::{BoxError, debug_as_display, label};
 
 /// An error of finding nodes through the SRV records of a name.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum SrvError {
     /// The name servers of the system are unknown.
@@ -49,3 +49,5 @@ pub enum SrvError {
         source: BoxError,
     },
 }
+
+debug_as_display!(SrvError);

@@ -3,8 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 
+use crate::base::debug_as_display;
+
 /// An error of a node's certificates.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsError {
     /// A file cannot be read.
@@ -71,3 +73,5 @@ pub enum TlsError {
         path: PathBuf,
     },
 }
+
+debug_as_display!(TlsError);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::NodeConfig;
 use super::groups::GROUPS_MAX;
+use crate::base::debug_as_display;
 use crate::net::check_trust;
 
 /// The range of `election_timeout` and `link_timeout`.
@@ -180,7 +181,7 @@ impl NodeConfig {
 pub(crate) const WINDOW_MIN: usize = 8;
 
 /// An invalid setting.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{setting}`: {why}")]
 #[non_exhaustive]
 pub struct ConfigError {
@@ -189,6 +190,8 @@ pub struct ConfigError {
     /// The problem, and how to correct it.
     pub why: String,
 }
+
+debug_as_display!(ConfigError);
 
 #[cfg(test)]
 mod tests {

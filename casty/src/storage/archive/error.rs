@@ -4,10 +4,10 @@ use std::io;
 use std::path::PathBuf;
 
 use super::{At, Point, TimelineReport};
-use crate::base::{label, line};
+use crate::base::{debug_as_display, label, line};
 
 /// Why an archive cannot be written or read.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum ArchiveError {
     /// A setting or an argument is wrong or missing.
@@ -145,6 +145,8 @@ pub enum ArchiveError {
         points: Box<[Point; 2]>,
     },
 }
+
+debug_as_display!(ArchiveError);
 
 impl ArchiveError {
     /// Returns the object that cannot be read although the store works.

@@ -15,7 +15,7 @@ use ring::digest::{SHA256, digest};
 use ring::rand::{SecureRandom, SystemRandom};
 
 use super::ArchiveError;
-use crate::base::stable_hash_parts;
+use crate::base::{debug_as_display, stable_hash_parts};
 
 const SIGNATURE: &[u8] = b"casty archive 1\n";
 const COMPRESSED: u8 = 1;
@@ -29,10 +29,12 @@ pub(super) const OBJECT_BYTES_MAX: usize = 256 << 20;
 pub struct ArchiveKey([u8; 32]);
 
 /// The error of a text that is no [`ArchiveKey`]. It never shows the text.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read a key of the archive: expected 64 hexadecimal digits, which `openssl rand -hex 32` prints")]
 #[non_exhaustive]
 pub struct ArchiveKeyError;
+
+debug_as_display!(ArchiveKeyError);
 
 impl ArchiveKey {
     /// Creates a key from random bytes.

@@ -1,9 +1,9 @@
 //! The errors of a store outside the cluster.
 
-use crate::base::{BoxError, label, line};
+use crate::base::{BoxError, debug_as_display, label, line};
 
 /// The error of a call to an [`EntityStore`](super::EntityStore).
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum EntityStoreError {
     /// The stored revision is not the expected one. Nothing was saved.
@@ -29,6 +29,8 @@ pub enum EntityStoreError {
     #[error("the entity store did not confirm the save: {}", line(.0))]
     Unknown(#[source] BoxError),
 }
+
+debug_as_display!(EntityStoreError);
 
 impl EntityStoreError {
     /// Returns an [`Unavailable`](Self::Unavailable) error with this cause.

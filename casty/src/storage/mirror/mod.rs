@@ -17,7 +17,7 @@ pub use self::position::Position;
 #[cfg(all(feature = "postgres", feature = "export"))]
 pub use self::postgres::PostgresSink;
 pub use self::source::{Field, MapSchema, Source, TypeSchema, ValueKind};
-use crate::base::{BoxError, label};
+use crate::base::{BoxError, debug_as_display, label};
 
 /// The future of a call to a [`Sink`]. Make one with `Box::pin(async move { … })`.
 pub type SinkFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, SinkError>> + Send + 'a>>;
@@ -77,7 +77,7 @@ impl<S: Sink + ?Sized> Sink for Arc<S> {
 }
 
 /// Why a call to a [`Sink`] has failed. Operators see the texts, so they should have no values and no passwords.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum SinkError {
     /// The sink cannot be used now. The call may have taken effect or not.
@@ -97,6 +97,8 @@ pub enum SinkError {
     #[error("the sink belongs to the cluster `{}`", label(.0))]
     OtherCluster(String),
 }
+
+debug_as_display!(SinkError);
 
 impl SinkError {
     /// Returns [`Unavailable`](Self::Unavailable) with this cause.

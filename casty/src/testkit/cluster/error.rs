@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::base::debug_as_display;
 use crate::entity::Stuck;
 
 /// The most reminders and posts that the text of an error lists.
@@ -57,11 +58,6 @@ impl fmt::Display for StuckError {
     }
 }
 
-/// A test that returns the error prints this.
-impl fmt::Debug for StuckError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+debug_as_display!(StuckError);
 
 impl std::error::Error for StuckError {}

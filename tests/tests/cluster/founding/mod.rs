@@ -1,6 +1,7 @@
 //! Tests of the bootstrap of a cluster.
 
 mod declarations;
+mod errors;
 mod first;
 mod lost;
 mod preempted;

@@ -19,7 +19,7 @@ pub(super) use self::families::Offline;
 use super::archive::Scratch;
 use super::inspection::Known;
 use super::inspection::{commands_after_snapshot, known};
-use crate::base::{CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, line};
+use crate::base::{CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, debug_as_display, line};
 use crate::codec::encode;
 use crate::entity::controls::{Controls, PAUSES_MAX};
 use crate::entity::table::Replay;
@@ -81,7 +81,7 @@ pub struct RecoveredGroup {
 }
 
 /// Why a cluster could not be recovered. At most the new folder was changed.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
     /// A file cannot be used.
@@ -163,6 +163,8 @@ pub enum RecoverError {
         pauses: usize,
     },
 }
+
+debug_as_display!(RecoverError);
 
 impl From<ArchiveError> for RecoverError {
     fn from(error: ArchiveError) -> Self {

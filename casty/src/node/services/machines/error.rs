@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use super::adapter::{OUTPUT_BYTES_MAX, OUTPUTS_BYTES_MAX};
-use crate::base::{label, line};
+use crate::base::{debug_as_display, label, line};
 
 /// Why `node.replicate(..)` failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicateError {
     /// The program already has another state machine with this name, or is starting one.
@@ -48,6 +48,8 @@ pub enum ReplicateError {
         why: String,
     },
 }
+
+debug_as_display!(ReplicateError);
 
 /// Why a command or a read failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

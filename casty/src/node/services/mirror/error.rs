@@ -1,10 +1,10 @@
 //! The errors of mirrors.
 
-use crate::base::{label, line};
+use crate::base::{debug_as_display, label, line};
 use crate::entity::table::mirrors::MIRRORS_MAX;
 
 /// Why a mirror cannot start, or cannot do what a caller asks for.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MirrorError {
     /// This is no valid name.
@@ -58,3 +58,5 @@ pub enum MirrorError {
         cause: String,
     },
 }
+
+debug_as_display!(MirrorError);
