@@ -23,6 +23,8 @@ impl Greeter {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let system = ActorSystem::new("hello");
     let greeter = system.spawn(Greeter { greeted: 0 }).await?;
     for name in ["Ada", "Grace"] {

@@ -64,6 +64,8 @@ impl Account {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     // A cluster of one node. Without a `data_dir`, it stores the state in memory.
     let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await?;
     node.ready().await?;

@@ -47,8 +47,7 @@ fn config(name: &str) -> NodeConfig {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
-    // openraft logs a warning for each heartbeat that a lost node does not answer, so it gets its own level.
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn,openraft=error"));
+    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn"));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).init();
 
     // The other nodes find the cluster through the first one.

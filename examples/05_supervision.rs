@@ -61,6 +61,8 @@ impl Office {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     std::panic::set_hook(Box::new(|_| ())); // the panics below are expected
     let system = ActorSystem::new("office");
     let office = system.spawn(Office { divider: None }).await?;

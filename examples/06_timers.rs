@@ -66,6 +66,8 @@ async fn measure(at: Duration) -> f64 {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let system = ActorSystem::new("weather");
     let thermometer = system.spawn(Thermometer { began: Instant::now(), latest: f64::NAN, end: None }).await?;
     for _ in 0..4 {

@@ -40,6 +40,8 @@ impl Words {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let system = ActorSystem::new("pools");
 
     // Each call goes to the worker with the shortest queue. The closure creates a failed worker again.

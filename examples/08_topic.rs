@@ -44,6 +44,8 @@ impl Undertaker {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let system = ActorSystem::new("shop");
     let undertaker = system.spawn(Undertaker).await?;
     system.dead_letters().topic().subscribe(&undertaker);

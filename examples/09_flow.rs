@@ -59,6 +59,8 @@ impl Trip {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await?;
     node.ready().await?;
     let offers = node.entities::<Offer>("offer").start().await?;

@@ -48,6 +48,8 @@ impl Ledger {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let system = ActorSystem::new("bank");
     let ledger = system.spawn(Ledger::default()).await?;
     for amount in [100, -30, 5] {

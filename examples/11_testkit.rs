@@ -53,6 +53,8 @@ impl Clerk {
 /// With tokio's paused clock, a month takes no time.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let kit = TestKit::new("test").within(Duration::from_secs(31 * 86_400));
     // The test replaces the ledger and receives the reminders.
     let (mut ledger, mut reminders) = (kit.stub::<Ledger>().await?, kit.probe::<Reminder>().await?);

@@ -48,6 +48,8 @@ impl Configuration {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let mut nodes: Vec<Node> = Vec::new();
     for number in 1..=3 {
         let seed = nodes.first().map_or("127.0.0.1:1".to_owned(), Node::address);

@@ -33,6 +33,8 @@ impl Player {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await?;
     node.ready().await?;
     let players = node.entities::<Player>("player").start().await?;

@@ -43,6 +43,8 @@ async fn start(folder: &Path) -> Result<(Entities<Auction>, Node), BoxError> {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let folder = tempfile::tempdir()?;
     let (auctions, node) = start(folder.path()).await?;
     auctions.entity("vase").open(Duration::from_secs(1)).await?;

@@ -35,6 +35,8 @@ impl Account {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await?;
     node.ready().await?;
     let accounts = node.entities::<Account>("account").start().await?;

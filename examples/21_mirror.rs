@@ -145,6 +145,8 @@ fn report(database: &Connection) -> rusqlite::Result<Vec<(String, i64, i64)>> {
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    tracing_subscriber::fmt().with_env_filter("warn").init();
+
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("reports.db");
     let database = Connection::open(&file)?;

@@ -197,3 +197,25 @@ fn the_macros_know_the_names_of_the_prelude() {
     let (_, list) = macros.split_once("CASTY_PRELUDE: &[&str] = &[").unwrap();
     assert_eq!(names(list.split_once(']').unwrap().0), names(&uses), "`CASTY_PRELUDE` (left) differs from the prelude");
 }
+
+/// Without a subscriber, a flow can fail for days without a word.
+#[test]
+fn programs_that_start_a_node_show_its_warnings() {
+    let mut programs = Vec::new();
+    for page in browsed() {
+        for part in parts(&fs::read_to_string(&page).unwrap()) {
+            if let Part::Code { code, .. } = part {
+                programs.push((page.clone(), code));
+            }
+        }
+    }
+    for file in files(&repository()).iter().filter(|file| file.starts_with("examples") && file.ends_with(".rs")) {
+        programs.push((file.into(), fs::read_to_string(repository().join(file)).unwrap()));
+    }
+
+    for (place, code) in programs {
+        if code.contains("fn main(") && code.contains("Node::start(") {
+            assert!(code.contains("tracing_subscriber"), "{} installs no subscriber", place.display());
+        }
+    }
+}
