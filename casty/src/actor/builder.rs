@@ -95,6 +95,13 @@ impl SystemBuilder {
 
     /// Creates the system.
     pub fn build(self) -> ActorSystem {
+        if cfg!(panic = "abort") {
+            tracing::warn!(
+                "this program is built with `panic = \"abort\"`, so a panic in one handler ends the whole process; \
+                 remove that setting from its Cargo profile"
+            );
+        }
+
         ActorSystem::with(
             Env::new(self.name.into(), self.ask_timeout, self.time_asks, self.detect_ask_cycles, self.provided),
             self.mailbox_capacity,
