@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use casty::durable::RunId;
 use http::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::generate::SchemaSettings;
@@ -373,7 +374,7 @@ fn page_schema(reply: &Value) -> Value {
 }
 
 fn run_id_schema() -> Value {
-    json!({ "type": "string", "pattern": "^[0-9a-f]{32}$" })
+    RunId::<()>::json_schema(&mut SchemaGenerator::default()).into()
 }
 
 fn run_schema(flow: &dyn Flow, schemas: &mut Generators) -> Value {

@@ -1,6 +1,6 @@
 //! Flows that are begun over HTTP.
 
-use casty::durable::{Flow, Run, When};
+use casty::durable::{Flow, GaveUp, Retry, Run, RunId, When};
 use casty::prelude::*;
 use casty_http::{Api, Auth, Call, Callers, Routes};
 use schemars::JsonSchema;
@@ -39,6 +39,16 @@ impl Order {
     #[flow(derive(JsonSchema))]
     async fn audit(flow: &mut Run<'_, Self>) {
         flow.until("payment", When::after(std::time::Duration::MAX), |order| order.is_paid).await;
+    }
+
+    #[flow(derive(JsonSchema))]
+    async fn insure(flow: &mut Run<'_, Self>) -> Result<(), GaveUp> {
+        flow.attempt("insurer", Retry::times(1), async |_| Err::<(), _>("no answer")).await
+    }
+
+    #[message(derive(JsonSchema))]
+    fn confirm(&mut self, ctx: &mut Ctx<Self>) -> RunId<Insure> {
+        ctx.begin(Insure)
     }
 
     #[message(derive(JsonSchema))]
@@ -177,4 +187,23 @@ async fn the_document_has_the_three_operations_of_a_flow() {
         let run = &operation["responses"]["200"]["content"]["application/json"]["schema"]["properties"];
         assert_eq!([&run["value"]["type"], &run["error"]["type"]], ["integer", "string"]);
     }
+}
+
+#[tokio::test]
+async fn routes_can_return_the_id_of_a_run_and_the_error_of_an_attempt() {
+    let node = Node::start(bank::config()).await.unwrap();
+    let orders = in_time(node.entities::<Order>("order").start()).await.unwrap();
+    let routes = Routes::new(&orders).post::<Confirm>("confirm").flow::<Insure>("insure");
+    let shop = bank::serve(Api::new(Auth::none()).add(routes)).await;
+    let read = async |path: &str| serde_json::from_str::<Value>(shop.get(path).await.ok()).unwrap();
+
+    let run: String = serde_json::from_str(shop.post("/order/7/confirm", &[], "").await.ok()).unwrap();
+    in_time(orders.outcome::<Insure, _>("7", run.parse().unwrap())).await.unwrap().unwrap().unwrap_err();
+    let ended = read(&format!("/order/7/insure/{run}")).await;
+    assert_eq!(ended["error"], json!({ "step": "insurer", "attempts": 1, "error": "no answer" }));
+
+    let document = read("/openapi.json").await;
+    let reply = &document["paths"]["/order/{id}/confirm"]["post"]["responses"]["200"]["content"]["application/json"];
+    assert_eq!(reply["schema"]["pattern"], "^[0-9a-f]{32}$");
+    assert_eq!(document["components"]["schemas"]["GaveUp"]["required"], json!(["step", "attempts", "error"]));
 }

@@ -57,6 +57,21 @@ impl<'de, M> Deserialize<'de> for RunId<M> {
     }
 }
 
+#[cfg(feature = "schemars")]
+impl<M> schemars::JsonSchema for RunId<M> {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "RunId".into()
+    }
+
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({ "type": "string", "pattern": "^[0-9a-f]{32}$" })
+    }
+}
+
 impl<M> FromStr for RunId<M> {
     type Err = ParseRunIdError;
 

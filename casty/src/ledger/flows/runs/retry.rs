@@ -85,6 +85,8 @@ impl Retry {
 ///
 /// The other system may have acted all the same. So the undo of the step is made when the run ends, whatever the flow returns.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schemars", schemars(description = "A step has failed in all its attempts."))]
 #[error("the step `{}` has given up after attempt {attempts}: {}", line(.step), line(.error))]
 #[non_exhaustive]
 pub struct GaveUp {
