@@ -1,4 +1,5 @@
 #![doc = include_str!("docs/front.md")]
+#![cfg_attr(docsrs, feature(doc_cfg))]
 #![cfg_attr(
     not(feature = "cluster"),
     allow(dead_code, unused_imports, rustdoc::broken_intra_doc_links, reason = "only nodes use some parts of actors")

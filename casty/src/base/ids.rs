@@ -11,7 +11,7 @@ use super::stable_hash_parts;
 /// The name of an entity within its type, given by the user: `"user-1"`.
 ///
 /// An integer converts to its decimal digits, so `7` and `"7"` name one entity. Ids sort as texts. With the feature `uuid`, a `Uuid`
-/// converts to its lowercase form with hyphens.
+/// converts to its lowercase form with hyphens. Pass a `&String` as `name.as_str()`.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntityId(Arc<str>);
 

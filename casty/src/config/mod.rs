@@ -1,4 +1,4 @@
-//! Settings from a TOML file and the environment.
+//! Settings from a TOML file and the environment. They need the feature `config`.
 //!
 //! The file overrides the code, and the environment overrides the file. The keys have the names of the setters of [`NodeConfig`]
 //! and [`ClientConfig`]. The key `expected_size` has the variable `CASTY_EXPECTED_SIZE`, and `tls.ca_file` has

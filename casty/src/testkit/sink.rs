@@ -14,6 +14,8 @@ use crate::storage::mirror::{Batch, Change, MapHeader, Position, Row, Sink, Sink
 
 /// A checked [`Sink`] in memory, for tests of one [mirror](crate::mirror). Its clones share the rows.
 ///
+/// Requires the feature `export`.
+///
 /// In a [`TestCluster`](super::TestCluster), it is current after `settle`, or after [`caught_up`](crate::mirror::Mirror::caught_up).
 #[derive(Clone, Default)]
 pub struct MemorySink(Arc<Mutex<Content>>);

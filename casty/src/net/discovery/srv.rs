@@ -30,6 +30,8 @@ const TARGETS_AT_ONCE: usize = 16;
 /// Finds nodes through the SRV records of a DNS name. Each record has its own port. Headless services of Kubernetes
 /// provide such records for their named ports, and Consul for its services.
 ///
+/// Requires the feature `dns-srv`.
+///
 /// Every address of every target counts as a node. Priorities and weights are ignored, because they only tell clients
 /// how to spread their load. A target without an address is skipped. If no target has an address, the lookup fails with
 /// a [`SrvError`]. Answers are not cached: each lookup queries the name servers again.

@@ -70,6 +70,8 @@ impl Monitor {
     /// of the `texts`. It also searches the ids in the audit record for them. It changes no entity.
     /// It does not search state machines, logs, files, backups or the archive.
     ///
+    /// Requires the feature `export`.
+    ///
     /// The search reads all stored work, and with texts all data of the entities. It may wait some seconds for callers to release replies.
     ///
     /// # Errors

@@ -49,6 +49,8 @@ use crate::state::{Layout, Persistent, split_name};
 /// Writes and reads the entities of one type as JSON lines, for [`Monitor::export`](crate::monitor::Monitor::export) and
 /// [`Monitor::import`](crate::monitor::Monitor::import).
 ///
+/// Requires the feature `export`.
+///
 /// ```text
 /// {"type":"account","id":"ann","version":1,"fields":{"cents":70},"maps":{"lines":{"len":2,"highest":1}},"hidden":{"pin":null}}
 /// {"type":"account","id":"ann","map":"lines","key":0,"value":100}
