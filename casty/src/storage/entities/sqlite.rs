@@ -137,6 +137,8 @@ fn connect(path: &Path) -> Result<Connection, BoxError> {
         return Err(format!("it cannot use a write-ahead log, only `{mode}`; put the file on a local disk").into());
     }
     file.pragma_update(None, "synchronous", "full")?;
+    // On macOS, a plain sync leaves the data in the cache of the drive.
+    file.pragma_update(None, "fullfsync", true)?;
     file.execute(TABLE, [])?;
     Ok(file)
 }
@@ -233,4 +235,14 @@ fn unusable(path: &Path, error: &impl Display) -> EntityStoreError {
 
 fn text(path: &Path, error: &impl Display) -> String {
     format!("{}: {error}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_commit_asks_the_drive_to_flush_its_cache() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = super::connect(&folder.path().join("entities.db")).unwrap();
+        assert_eq!(file.pragma_query_value(None, "fullfsync", |row| row.get(0)), Ok(true));
+    }
 }
