@@ -205,13 +205,17 @@ impl Demo<'_> {
         let admin = &self.places[0].admin;
         let token = &self.token;
         let kill = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };
+        let set = if cfg!(windows) { "$env:" } else { "export " };
+        let quote = if cfg!(windows) { "''" } else { r"'\''" };
+        let token_file = self.folder.join("token").to_string_lossy().replace('\'', quote);
         println!(
             "
   Shop      http://{site}/
   Console   http://{admin}/#token={token}
   API       http://{site}/openapi.json
-  Commands  cargo install --path casty --features cli
-            export CASTY_URL=http://{admin} CASTY_TOKEN_FILE={}
+  Commands  cargo install --locked --profile quick --path casty --features cli
+            {set}CASTY_URL='http://{admin}'
+            {set}CASTY_TOKEN_FILE='{token_file}'
             casty status
   Processes node-1 is {first}, node-2 is {second}, node-3 is {third}
 
@@ -220,8 +224,7 @@ Open the shop, and buy a seat. Then kill node-3 in another terminal, and watch t
   {kill} {third}
 
 The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and deletes its data.
-",
-            self.folder.join("token").display()
+"
         );
         if super::node::reports_database().is_some() {
             println!("{MIRROR_NOTE}");

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use casty::mirror::PostgresSink;
 use casty::prelude::*;
 use casty_http::{Auth, Show};
 
@@ -31,8 +30,7 @@ pub(super) async fn run() -> ExitCode {
         let Settings { tokens_file } = app.settings().section("shop")?;
         let shop = Shop::start(app.node()).await?;
         if let Some(database) = reports_database() {
-            let sink = PostgresSink::connect(&database).await.map_err(|error| format!("SHOP_MIRROR: {error}"))?;
-            Shop::mirror(app.node(), sink).await?;
+            start_reports(app.node(), &database).await?;
         }
         app.admin()
             .show_state(&shop.customers, Show::all())?
@@ -47,4 +45,16 @@ pub(super) async fn run() -> ExitCode {
         Ok(())
     })
     .await
+}
+
+#[cfg(feature = "postgres")]
+async fn start_reports(node: &Node, database: &str) -> Result<(), BoxError> {
+    let sink = casty::mirror::PostgresSink::connect(database).await.map_err(|error| format!("SHOP_MIRROR: {error}"))?;
+    Shop::mirror(node, sink).await?;
+    Ok(())
+}
+
+#[cfg(not(feature = "postgres"))]
+async fn start_reports(_: &Node, _: &str) -> Result<(), BoxError> {
+    Err("SHOP_MIRROR needs the feature `postgres`; use `cargo run --profile quick --package shop`".into())
 }
