@@ -25,4 +25,5 @@ pub mod postgres;
 pub mod processes;
 pub mod readers;
 pub mod rows;
+pub mod skips;
 pub mod thorough;

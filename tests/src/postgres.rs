@@ -12,6 +12,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use tempfile::{NamedTempFile, TempDir};
 
+use crate::skips::lacks;
+
 /// The folder into which Debian's packages install PostgreSQL, by version.
 const DEBIAN: &str = "/usr/lib/postgresql";
 
@@ -28,7 +30,7 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Starts a server with an empty database. If PostgreSQL is not installed, prints a line and returns `None`.
+    /// Starts a server with an empty database. If PostgreSQL is not installed, [reports that](lacks) and returns `None`.
     pub fn start() -> Option<Self> {
         let server = Self::set_up()?;
         server.go_on();
@@ -50,7 +52,7 @@ impl Postgres {
     /// Creates a server that does not run yet.
     fn set_up() -> Option<Self> {
         let Some(programs) = programs() else {
-            eprintln!("skipped: no `initdb` on the path or in {DEBIAN}; install `postgresql` to run this");
+            lacks("PostgreSQL", ".ci/postgres");
             return None;
         };
         let server = Self { programs, folder: TempDir::new().expect("a folder"), port: None };

@@ -20,7 +20,8 @@ use super::restore::restore_and_check;
 use super::sight::find_recovered;
 use super::windows::Windows;
 use crate::processes::node::{Answer, Order, PaymentOrder};
-use crate::processes::{HarnessError, Network, Process, Processes, Quality, Setup, skipped, unavailable};
+use crate::processes::{HarnessError, Network, Process, Processes, Quality, Setup, unavailable};
+use crate::skips::skipped;
 
 /// The time within which a cluster must answer requests again after the faults have ended.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(10);

@@ -27,11 +27,3 @@ pub use network::{Network, Partition, Quality, unavailable};
 pub use process::Process;
 pub use run::Run;
 pub use slots::{Processes, Setup};
-
-use std::io::Write;
-
-/// Prints that a test was skipped, and why. The test runner does not capture this line.
-pub fn skipped(test: &str, why: &str) {
-    // The test must not fail because standard error is closed.
-    let _ = writeln!(std::io::stderr(), "skipped: {test}: {why}");
-}

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::process::Command;
 
-use casty_tests::processes::skipped;
+use casty_tests::skips::lacks;
 use serde_json::json;
 use tempfile::NamedTempFile;
 
@@ -36,7 +36,7 @@ pub(crate) fn check(rule: &Rule, input: &BTreeMap<&str, Vec<Option<f64>>>, silen
     let program = if Path::new(INSTALLED).exists() { INSTALLED } else { "promtool" };
     let output = match Command::new(program).args(["test", "rules"]).arg(file.path()).output() {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return skipped(&format!("the rule of {alert}"), "there is no promtool; run `.ci/promtool`");
+            return lacks("promtool", ".ci/promtool");
         }
         output => output.unwrap(),
     };

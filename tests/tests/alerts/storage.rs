@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use casty::archive::{Condition, MemoryStore};
-use casty_tests::processes::{Disk, skipped};
+use casty_tests::processes::Disk;
+use casty_tests::skips::{lacks, skipped};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -51,8 +52,11 @@ async fn another_program_fills_the_disk() {
 
 #[tokio::test]
 async fn each_sync_is_slow() {
-    if !Command::new(SLOW_DISK[0]).args(&SLOW_DISK[1..]).arg("true").status().is_ok_and(|status| status.success()) {
-        return skipped("the alert about slow syncs", "cannot run strace");
+    let Ok(traced) = Command::new(SLOW_DISK[0]).args(&SLOW_DISK[1..]).arg("true").status() else {
+        return lacks("strace", ".ci/promtool");
+    };
+    if !traced.success() {
+        return skipped("the alert about slow syncs", "strace may not trace processes here");
     }
     let quick_share = |scrape: &Scrape| {
         scrape.sum(&format!(r#"{SYNCS}{{le="0.1"}}"#)) / scrape.sum(&format!(r#"{SYNCS}{{le="+Inf"}}"#))

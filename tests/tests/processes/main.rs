@@ -12,7 +12,8 @@ mod versions;
 
 use std::sync::LazyLock;
 
-use casty_tests::processes::{Setup, skipped, unavailable};
+use casty_tests::processes::{Setup, unavailable};
+use casty_tests::skips::skipped;
 use tokio::sync::{Mutex, MutexGuard};
 
 /// Clusters share the machine's cores, so only one test runs at a time.

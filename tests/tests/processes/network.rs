@@ -72,7 +72,7 @@ async fn a_switch_delays_and_drops_frames_as_soon_as_it_is_configured() {
     let _alone = alone().await;
     let network = match Network::switched(3) {
         Ok(network) => network,
-        Err(error) => return casty_tests::processes::skipped("a switch that delays and loses", &error.to_string()),
+        Err(error) => return casty_tests::skips::skipped("a switch that delays and loses", &error.to_string()),
     };
     let mut processes = Processes::start(network, setup(3)).await.unwrap();
     let quick = echo(&processes, 0, 1).await.unwrap();

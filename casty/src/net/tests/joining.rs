@@ -82,7 +82,9 @@ async fn nodes_find_each_other_over_ipv6() {
     let mut first = settings("a", &[]);
     first.bind = "[::1]:0".into();
     if let Err(error) = tcp().bind(&first.bind).await {
-        return println!("skipped: this machine has no IPv6 ({error})");
+        // The test runner would hide the output of `eprintln!`.
+        let line = format!("skipped: nodes over IPv6: {error}\n");
+        return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
     }
     let first = Node::start(tcp(), first).await;
     assert!(first.addr().starts_with("[::1]:"), "{}", first.addr());

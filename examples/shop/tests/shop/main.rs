@@ -15,5 +15,8 @@ mod processes;
 mod reports;
 mod service;
 mod simulated;
+#[allow(unreachable_pub, reason = "the other tests import it from a library")]
+#[path = "../../../../tests/src/skips.rs"]
+mod skips;
 mod systemd;
 mod visitor;

@@ -13,3 +13,6 @@ mod page;
 #[path = "../../../../tests/src/postgres.rs"]
 mod postgres;
 mod recipes;
+#[cfg(target_os = "linux")]
+#[path = "../../../../tests/src/skips.rs"]
+mod skips;

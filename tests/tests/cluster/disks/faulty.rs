@@ -9,7 +9,8 @@ use casty::cluster::StartError;
 use casty::storage::StoreError;
 use casty_tests::cluster::{DEADLINE, Folders, config, ready};
 use casty_tests::processes::node::{Answer, Order};
-use casty_tests::processes::{Disk, HarnessError, Network, Processes, Setup, skipped};
+use casty_tests::processes::{Disk, HarnessError, Network, Processes, Setup};
+use casty_tests::skips::skipped;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// The size of a node's disk.

@@ -3,7 +3,8 @@
 use casty::durable::OutcomeError;
 use casty::monitor::Status;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, steady};
-use casty_tests::processes::{Disk, skipped};
+use casty_tests::processes::Disk;
+use casty_tests::skips::skipped;
 
 use super::*;
 
