@@ -381,6 +381,7 @@ def lose_all_machines(stage: Stage) -> None:
     stage.expect_balance("ann", 100, "node-2")
     stage.expect_balance("bob", 50, "node-3")
     wait_until("the old timeline can be dropped", lambda: time.monotonic() > droppable)
+    stage.values["obsolete"] = stage.values["timeline"]
     stage.follow("Afterwards")
     if stage.values["timeline"] in stage.run("casty archive list"):
         raise CheckError("the archive still has the dropped timeline")

@@ -6,6 +6,7 @@ from pathlib import Path
 
 RUNBOOKS = Path(__file__).resolve().parents[2] / "docs/runbooks"
 PLACEHOLDER = re.compile(r"<([a-z]+)>")
+VARIABLE = re.compile(r"\$\{([A-Z]+):\?\}")
 ANYTHING = "…"
 
 

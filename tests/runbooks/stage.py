@@ -14,7 +14,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from database import Database
-from pages import PLACEHOLDER, RUNBOOKS, Block, CheckError, match_output, read_blocks
+from pages import RUNBOOKS, VARIABLE, Block, CheckError, match_output, read_blocks
 
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parents[1]
@@ -150,9 +150,9 @@ class Stage:
             block.has_run = True
 
     def check(self, block: Block) -> None:
-        if unknown := set(PLACEHOLDER.findall(block.text)) - self.values.keys():
+        if unknown := {name.lower() for name in VARIABLE.findall(block.text)} - self.values.keys():
             raise CheckError(f"{block.place}: no earlier output has the values {sorted(unknown)}")
-        command = PLACEHOLDER.sub(lambda name: self.values[name[1]], block.text)
+        command = VARIABLE.sub(lambda name: self.values[name[1].lower()], block.text)
         deadline = time.monotonic() + (90 if LOOKS.fullmatch(command) else 0)
         while True:
             exit_code, output = self.execute(command, {})

@@ -1,6 +1,6 @@
 # Runs the commands of a page. It checks their exit codes, and `.ci/runbooks` compares their output.
 
-# The value of `<backup>` in a command.
+# The value of `${BACKUP:?}` in a command.
 backup=
 
 # `blocks PAGE HEADING [STEP...]` prints the blocks `sh` and `diff` of a section, or of some of its steps. Each begins with a line that has its
@@ -43,7 +43,7 @@ follow() {
     fi
     for block in "${found[@]}"; do
         # The runbooks call their entity type `account`. A loop that ends early must fail.
-        text="$(sed "1d; s/<backup>/$backup/g; s/entities account/entities customer/; s/|| break$/|| exit/" <<<"$block")"
+        text="$(sed "1d; s/[$]{BACKUP:?}/$backup/g; s/entities account/entities customer/; s/|| break$/|| exit/" <<<"$block")"
         text="${text//casty resume account/echo customer email order show theatre | xargs -n 1 casty resume}"
         echo "$1\$ $text"
         if [[ $block == diff* ]]; then

@@ -3,6 +3,8 @@
 #![cfg(test)]
 
 mod cell;
+#[cfg(unix)]
+mod commands;
 mod dependencies;
 mod guide;
 mod http;

@@ -147,7 +147,7 @@ fn follow(page: &Path, link: &str) -> Result<Option<PathBuf>, &'static str> {
 }
 
 /// Returns the pages that people read in a browser of the repository.
-fn browsed() -> impl Iterator<Item = PathBuf> {
+pub(super) fn browsed() -> impl Iterator<Item = PathBuf> {
     // A link to a page, such as `casty/README.md`, has the links of its target.
     markdown().filter(|page| !page.is_symlink() && !is_source_of_the_guide(page))
 }

@@ -14,6 +14,7 @@ use tokio::process::{Child, ChildStdout, Command};
 use crate::client::in_time;
 use crate::page::{Block, blocks, chapters, docs, package};
 use crate::postgres::Postgres;
+use crate::skips::lacks;
 
 /// These commands report what happens in the background. A reader is slower than the replay, so the replay repeats them.
 const REPORTS: [&str; 3] = ["casty status", "casty runs", "get "];
@@ -22,9 +23,21 @@ const REPORTS: [&str; 3] = ["casty status", "casty runs", "get "];
 const END: &str = "-- the command has ended --";
 
 #[tokio::test]
-async fn the_commands_print_what_the_pages_say() {
+async fn the_commands_print_what_the_pages_say_in_bash() {
+    replay_in("bash").await;
+}
+
+#[tokio::test]
+async fn the_commands_print_what_the_pages_say_in_zsh() {
+    if process::Command::new("zsh").arg("--version").output().is_err() {
+        return lacks("zsh", ".ci/zsh");
+    }
+    replay_in("zsh").await;
+}
+
+async fn replay_in(program: &str) {
     let folder = tempfile::tempdir().unwrap();
-    let mut shell = Shell::start(folder.path());
+    let mut shell = Shell::start(program, folder.path());
     shell.run(include_str!("cargo.sh")).await;
     shell.replay(&blocks(&docs().join("getting-started.md"))).await;
     for chapter in chapters() {
@@ -54,23 +67,23 @@ fn an_output_fits_only_with_all_its_text_in_order() {
 }
 
 struct Shell {
-    bash: Child,
+    child: Child,
     output: Lines<BufReader<ChildStdout>>,
     /// Takes the place of 127.0.0.1, so that the ports of the pages are free.
     address: String,
 }
 
 impl Shell {
-    fn start(folder: &Path) -> Self {
+    fn start(program: &str, folder: &Path) -> Self {
         let built = Path::new(env!("CARGO_BIN_EXE_tutorial_01_actor")).parent().unwrap();
         assert!(built.join("casty").exists(), "the command `casty` is not built; run `cargo test --workspace`");
-        let mut command = Command::new("bash");
+        let mut command = Command::new(program);
         command.env_clear().env("PATH", format!("{}:{}", built.display(), env::var("PATH").unwrap()));
         command.env("BUILT", built).env("SOURCES", package()).current_dir(folder);
-        let mut bash = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(bash.stdout.take().unwrap()).lines();
-        let [_, high, middle, low] = process::id().to_be_bytes();
-        Self { bash, output, address: format!("127.{}.{middle}.{low}", high + 1) }
+        let mut child = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap()).lines();
+        let [_, high, middle, low] = child.id().unwrap().to_be_bytes();
+        Self { child, output, address: format!("127.{}.{middle}.{low}", high + 1) }
     }
 
     async fn replay(&mut self, blocks: &[Block]) {
@@ -108,7 +121,7 @@ impl Shell {
     async fn run(&mut self, command: &str) -> String {
         let command = command.replace("127.0.0.1", &self.address);
         let script = format!("{{\n{command}\n}} </dev/null 2>&1\necho\necho '{END}'\n");
-        self.bash.stdin.as_mut().unwrap().write_all(script.as_bytes()).await.unwrap();
+        self.child.stdin.as_mut().unwrap().write_all(script.as_bytes()).await.unwrap();
         let mut output = String::new();
         loop {
             let line = in_time(self.output.next_line()).await.unwrap().expect("the shell has ended");
@@ -123,7 +136,7 @@ impl Shell {
 impl Drop for Shell {
     fn drop(&mut self) {
         // The nodes are in the process group of the shell.
-        if let Some(group) = self.bash.id() {
+        if let Some(group) = self.child.id() {
             let _ = process::Command::new("bash").args(["-c", &format!("kill -KILL -- -{group}")]).status();
         }
     }
