@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 use casty::prelude::*;
 use futures_util::future::join_all;
-use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
 
@@ -117,7 +116,15 @@ fn end(process: &mut Child) {
     process.wait().unwrap();
 }
 
+#[cfg(not(unix))]
 fn cpu_time() -> Duration {
+    unimplemented!("this bench needs Linux")
+}
+
+#[cfg(unix)]
+fn cpu_time() -> Duration {
+    use rustix::time::{ClockId, clock_gettime};
+
     let time = clock_gettime(ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), u32::try_from(time.tv_nsec).unwrap())
 }

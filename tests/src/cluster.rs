@@ -428,6 +428,8 @@ pub fn steady(config: NodeConfig) -> NodeConfig {
 
 /// Returns the settings of a node whose connections are not encrypted.
 pub fn insecure(bind: &str) -> NodeConfig {
+    crate::open_files::allow_more();
+
     let config = NodeConfig::new(bind).tls(Tls::insecure());
     match net_of_paused_test() {
         Some(memory) => config.net(memory),

@@ -6,6 +6,7 @@
 pub mod bank;
 pub mod bulk;
 pub mod cabinet;
+#[cfg(target_os = "linux")]
 pub mod chaos;
 pub mod cluster;
 pub mod desk;
@@ -19,9 +20,14 @@ pub mod letter;
 pub mod load;
 pub mod log;
 pub mod meter;
+mod open_files;
+#[cfg(target_os = "linux")]
 pub mod overload;
+#[cfg(target_os = "linux")]
 pub mod payments;
+#[cfg(unix)]
 pub mod postgres;
+#[cfg(target_os = "linux")]
 pub mod processes;
 pub mod readers;
 pub mod rows;

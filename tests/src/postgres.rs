@@ -4,7 +4,7 @@ use std::env;
 use std::fs;
 use std::iter;
 use std::net::{Ipv4Addr, TcpListener};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{self, Command, Output};
@@ -183,5 +183,5 @@ fn programs() -> Option<PathBuf> {
 
 /// Returns whether this process runs as root, so that the server needs another user.
 fn is_root() -> bool {
-    fs::metadata(Path::new("/proc/self")).is_ok_and(|process| process.uid() == 0)
+    rustix::process::geteuid().is_root()
 }

@@ -18,5 +18,7 @@ mod left_out;
 #[path = "../api/log.rs"]
 mod log;
 mod mirrors;
+#[path = "../../../tests/src/open_files.rs"]
+mod open_files;
 mod runs;
 mod stuck;

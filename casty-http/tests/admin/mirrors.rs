@@ -125,6 +125,7 @@ async fn a_wait_reports_progress_until_the_sink_has_the_writes_or_the_time_is_ov
 
 #[tokio::test]
 async fn waits_are_limited_and_leave_room_for_the_order_that_ends_them() {
+    crate::open_files::allow_more();
     let bank = Bank::start(Mode::Fails).await;
     let mut waits = Vec::new();
     for _ in 0..64 {

@@ -11,9 +11,9 @@ pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     }
     let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
     parent.map(create_folder).transpose()?;
-    let mut builder = fs::DirBuilder::new();
+    let builder = &mut fs::DirBuilder::new();
     #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    std::os::unix::fs::DirBuilderExt::mode(builder, 0o700);
     match builder.create(folder) {
         Ok(()) => restrict(folder, 0o700)?,
         Err(_) if folder.is_dir() => {}

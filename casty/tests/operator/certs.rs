@@ -1,6 +1,6 @@
 //! Tests the command `casty certs`: the output, the files that it writes, and a cluster that uses them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -166,6 +166,7 @@ fn invalid_host_names_are_refused_before_any_file_is_written() {
 #[test]
 fn only_the_owner_can_read_keys() {
     use std::os::unix::fs::PermissionsExt;
+    use std::path::Path;
 
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     let folder = Folder::new();

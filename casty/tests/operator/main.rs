@@ -11,6 +11,8 @@ mod data;
 mod keys;
 mod mirror;
 mod mock;
+#[path = "../../../tests/src/open_files.rs"]
+mod open_files;
 mod pipes;
 mod put_back;
 mod recover;

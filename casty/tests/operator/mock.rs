@@ -45,6 +45,9 @@ impl Mock {
 
     /// Calls `respond` with the number of each request that has the token.
     pub(crate) fn start<R: Into<Vec<u8>>>(has_tls: bool, mut respond: impl FnMut(usize) -> R + Send + 'static) -> Self {
+        // Each mock listens until the process ends.
+        crate::open_files::allow_more();
+
         let (folder, listener) = (Folder::new(), TcpListener::bind("127.0.0.1:0").unwrap());
         let url = format!("http{}://{}", if has_tls { "s" } else { "" }, listener.local_addr().unwrap());
         folder.write("token", format!("{TOKEN}\n"));

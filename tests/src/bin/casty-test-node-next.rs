@@ -1,10 +1,7 @@
 //! The next version of the node program. Its meter has an additional field, `unit`, and the field `count` is renamed to `units`.
 
-use std::process::ExitCode;
-
 use casty::prelude::*;
 use casty_tests::meter::{Advance, Describe};
-use casty_tests::processes::node;
 
 /// Counts units.
 #[persistent(version = 2, renamed(units = count), default(unit))]
@@ -41,8 +38,14 @@ impl Meter {
     }
 }
 
-fn main() -> ExitCode {
-    node::main(std::env::args_os(), |node| {
+#[cfg(target_os = "linux")]
+fn main() -> std::process::ExitCode {
+    casty_tests::processes::node::main(std::env::args_os(), |node| {
         Box::pin(async move { Ok(node.entities::<Meter>("meter").start().await.map(drop)?) })
     })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn main() -> Result<(), &'static str> {
+    Err("this program needs Linux")
 }

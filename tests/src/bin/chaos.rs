@@ -1,7 +1,11 @@
 //! Injects random faults into a cluster of real processes under load.
 
-use std::process::ExitCode;
-
-fn main() -> ExitCode {
+#[cfg(target_os = "linux")]
+fn main() -> std::process::ExitCode {
     casty_tests::chaos::main(std::env::args_os())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn main() -> Result<(), &'static str> {
+    Err("this program needs Linux")
 }

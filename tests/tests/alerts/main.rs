@@ -3,6 +3,8 @@
 //! Each test scrapes its nodes before and after the fault. `promtool` then evaluates the shipped rule on these scrapes. Without that
 //! program, which `.ci/promtool` installs, only the metrics are checked.
 
+// Each node has a loopback address of its own, and the faults use mounts and strace.
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "the helpers of tests may panic")]
 
 mod alert;

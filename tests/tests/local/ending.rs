@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use casty::actor::Spawn;
 use casty::prelude::*;
-use casty::{DeadLetter, Shutdown, ShutdownReport, SpawnError};
+use casty::{DeadLetter, Shutdown, SpawnError};
 use futures_util::FutureExt;
+#[cfg(unix)]
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -141,6 +142,7 @@ async fn while_the_system_drains_only_children_can_be_spawned() {
     assert!(system.spawn(Worker::new("late", &notes)).await.is_err());
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn the_first_signal_shuts_down_in_order_and_the_second_stops_immediately() {
     let how = Shutdown::new().drain_within(Duration::from_secs(3_600)).stop_within(Duration::from_secs(3_600));
@@ -168,7 +170,7 @@ async fn the_first_signal_shuts_down_in_order_and_the_second_stops_immediately()
     };
     soon(in_order).await;
     kill_process(getpid(), Signal::TERM).unwrap();
-    let report: ShutdownReport = soon(ended).await.unwrap();
+    let report: casty::ShutdownReport = soon(ended).await.unwrap();
     assert_eq!((report.late, report.aborted, report.stuck), (0, 1, 0));
     soon(worker.stopped()).await;
 }

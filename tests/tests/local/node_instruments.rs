@@ -220,7 +220,7 @@ async fn report(snapshotter: Snapshotter) {
     while values.get("casty_ready") != Some(1.0)
         || values.get("casty_groups_unsettled") != Some(0.0)
         || !values.is_positive("casty_link_round_trip_seconds node-2")
-        || !values.is_positive("casty_disk_free_bytes")
+        || cfg!(unix) && !values.is_positive("casty_disk_free_bytes")
     {
         assert!(begun.elapsed() < DEADLINE, "{:#?}", values.0);
         looks.tick().await;

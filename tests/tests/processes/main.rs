@@ -2,6 +2,7 @@
 //! over. `chaos` tests casty with this harness.
 
 #![cfg(test)]
+#![cfg(target_os = "linux")]
 
 mod chaos;
 mod cleanup;

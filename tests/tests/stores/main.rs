@@ -1,6 +1,8 @@
 //! Tests entities in external stores.
 
 #![cfg(test)]
+// The databases are reached through Unix sockets.
+#![cfg(unix)]
 
 /// Turns each of these functions, which take a store, into one test per available store.
 macro_rules! on_each_store {

@@ -11,6 +11,8 @@ mod lanes;
 mod leaving;
 mod links;
 mod neighbours;
+#[path = "../../../../tests/src/open_files.rs"]
+mod open_files;
 #[cfg(feature = "dns-srv")]
 mod srv;
 mod strangers;

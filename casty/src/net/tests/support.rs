@@ -256,6 +256,7 @@ pub(super) async fn full_mesh(nodes: &mut [Node]) {
 }
 
 pub(super) fn tcp() -> Arc<dyn Net> {
+    super::open_files::allow_more();
     Arc::new(TcpNet)
 }
 

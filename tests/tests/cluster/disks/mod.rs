@@ -7,9 +7,11 @@ mod budget;
 mod cold;
 mod erasure;
 mod failing;
+#[cfg(target_os = "linux")]
 mod faulty;
 mod first_release;
 mod identity;
+#[cfg(target_os = "linux")]
 mod kills;
 mod large;
 mod leaving;

@@ -2,9 +2,7 @@
 
 use casty::durable::OutcomeError;
 use casty::monitor::Status;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, steady};
-use casty_tests::processes::Disk;
-use casty_tests::skips::skipped;
+use casty_tests::cluster::{Cluster, DEADLINE};
 
 use super::*;
 
@@ -88,8 +86,13 @@ async fn without_a_disk_the_largest_flow_loses_its_oldest_outcomes() {
     assert!(!offices.outcome("b", small).await.unwrap_err().to_string().contains("has dropped"));
 }
 
+#[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn outcomes_give_way_when_the_disk_of_a_follower_runs_short() {
+    use casty_tests::cluster::{Folders, steady};
+    use casty_tests::processes::Disk;
+    use casty_tests::skips::skipped;
+
     let folders = Folders::new(2);
     let mount = |number| Disk::mount(folders.path(number).to_owned(), 256 << 20);
     let disks = match (0..2).map(mount).collect::<Result<Vec<_>, _>>() {

@@ -93,7 +93,11 @@ impl Filled {
         }
         let log = open_with(folder.path(), self.fsync).log(GROUP).unwrap();
         assert_eq!(log.read(1..u64::MAX, u64::MAX).unwrap(), entries(1, 1..self.end));
-        assert_eq!((log.vote().unwrap(), log.forgotten().unwrap()), (Some(VOTE), None));
+        assert_eq!(log.vote().unwrap(), Some(VOTE));
+        // Other systems have no boot id, so a kill counts as a loss of power there.
+        if cfg!(target_os = "linux") || self.fsync == Fsync::EveryCommit {
+            assert_eq!(log.forgotten().unwrap(), None);
+        }
         // With a lazy journal, a crash may lose the last snapshots, whose entries are in the log.
         assert!(self.fsync != Fsync::EveryCommit || saved(&log) == self.rows);
         assert!(!folder.path().join(UNFINISHED).exists());

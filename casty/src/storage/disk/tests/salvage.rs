@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use redb::{Database, TableDefinition};
 
+#[cfg(unix)]
 use super::super::file::FILE;
 use super::{GROUP, open};
 use crate::storage::suite::{durable, entries};

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tempfile::TempDir;
 
+#[cfg(target_os = "linux")]
 use super::super::delayed_sync::DelayedSync;
 use super::super::file::{FILE, StoreFile};
 use super::super::frames::JOURNAL;
@@ -67,6 +68,7 @@ fn a_file_without_a_journal_is_set_aside_after_the_machine_has_stopped() {
     assert!(!open(folder.path()).has_lost());
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_file_without_a_journal_continues_after_a_kill() {
     let folder = tempfile::tempdir().unwrap();
@@ -219,6 +221,7 @@ fn an_earlier_release_does_not_open_the_file_of_a_killed_node_after_a_rise() {
     assert!(matches!(refused, StoreError::Later { level: 1, .. }), "{refused}");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn after_a_failed_delayed_sync_every_request_fails() {
     // `/dev/null` can be written, but a sync of it fails. The file itself is then synced at each commit.

@@ -1,7 +1,6 @@
-//! Replaces the node program of a cluster under load: `casty-test-upgrade EARLIER LATER CLIENT LEVEL`. The first two arguments are node
-//! programs of the harness. `CLIENT` is `tests/upgrade/client.rs`, built with the earlier release, and `LEVEL` the level of that release.
+//! The upgrades and downgrades, with their checks.
 
-#[path = "casty-test-node/meter.rs"]
+#[path = "../casty-test-node/meter.rs"]
 mod meter;
 
 use std::error::Error;
@@ -28,8 +27,7 @@ const CLIENTS: usize = 8;
 /// The number of writes that must succeed before the next node is stopped or restarted.
 const WRITES: u64 = 200;
 
-#[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+pub(crate) async fn run() -> Result<(), Box<dyn Error>> {
     let programs: Vec<PathBuf> = std::env::args_os().skip(1).map(Into::into).collect();
     let [earlier, later, client, level] = &programs[..] else {
         return Err(
