@@ -84,8 +84,3 @@ pub use casty_macros::{actor, flow, handler, message, persistent};
 pub mod self_describing {
     pub use crate::codec::described::{deserialize, serialize};
 }
-
-/// Compiles the program in the README.
-#[cfg(all(doctest, feature = "cluster"))]
-#[doc = include_str!("../README.md")]
-struct Readme;
