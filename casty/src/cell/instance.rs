@@ -102,6 +102,7 @@ pub(super) trait AnyInstance: Send {
     fn ledger(&mut self) -> &mut Ledger;
     /// Returns whether a timer or a future of the actor is running.
     fn is_busy(&mut self) -> bool;
+    fn has_on_stop(&self) -> bool;
     /// Returns whether the actor has asked to be stopped.
     fn stop_requested(&self) -> bool;
 }
@@ -251,6 +252,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn is_busy(&mut self) -> bool {
         self.ctx.is_busy()
+    }
+
+    fn has_on_stop(&self) -> bool {
+        A::HAS_STOP
     }
 
     fn stop_requested(&self) -> bool {

@@ -130,7 +130,7 @@ pub(crate) trait Host: GroupView + 'static {
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
-    /// Notes that an `on_stop` gets more time, because hooks ahead of it still finish.
+    /// Notes that an `on_stop` gets more time, because it queues behind other hooks.
     fn extended_on_stop(&self) {}
 
     /// Counts an `on_stop` that has failed or timed out.

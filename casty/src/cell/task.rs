@@ -270,8 +270,9 @@ impl CellTask {
                 Received::Signal => {
                     self.instance.take_signal();
                     // An `on_start` may have changed state or sent messages after the region asked.
-                    if self.shared.progress.has_come_to(self.records.version(), self.sends) && !self.instance.is_busy()
-                    {
+                    let is_settled = self.shared.progress.has_come_to(self.records.version(), self.sends);
+                    let would_queue = self.instance.has_on_stop() && self.shared.env.stop_queue.is_backed_up();
+                    if is_settled && !self.instance.is_busy() && !would_queue {
                         return Ok(End::Passivated);
                     }
                     self.host.report(Report::Stays);

@@ -23,6 +23,7 @@ const SAFE: &[&str] = &[
     "group",
     "groups",
     "handlers",
+    "hooks",
     "index",
     "is_certain",
     "is_forced",

@@ -12,7 +12,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use metrics_util::debugging::{DebugValue, DebuggingRecorder};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::Filling;
 
@@ -31,6 +31,8 @@ struct Database {
 struct Session {
     stops: usize,
     database: Option<Arc<Database>>,
+    /// How often `on_stop` takes a connection before the one with which it saves.
+    queries: usize,
     /// The session that `on_stop` opens.
     heir: Option<EntityRef<Session>>,
     /// The session that `on_stop` asks.
@@ -46,6 +48,11 @@ impl Session {
     #[message]
     fn open(&mut self, ctx: &mut Ctx<Self>) {
         self.database = ctx.provided::<Arc<Database>>().map(Arc::unwrap_or_clone);
+    }
+
+    #[message]
+    fn query_first(&mut self, queries: usize) {
+        self.queries = queries;
     }
 
     #[message]
@@ -78,6 +85,10 @@ impl Session {
             hub.open().await.unwrap();
         }
         let Some(database) = &self.database else { return };
+        for _ in 0..self.queries {
+            let _connection = database.connections.acquire().await.unwrap();
+            sleep(database.latency).await;
+        }
         let _connection = database.connections.acquire().await.unwrap();
         sleep(database.latency).await;
         database.saved.send_modify(|saved| *saved += 1);
@@ -184,6 +195,36 @@ async fn the_wait_for_a_small_connection_pool_does_not_count_towards_the_time_li
             assert_eq!(stage.committed().await, sessions);
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hooks_can_queue_several_times() {
+    for every in [1, 10] {
+        let mut stage = Stage::start(3, 1, 10, SECOND / 10).await;
+        stage.open(1_000).await;
+        for id in (0..1_000).step_by(every) {
+            stage.sessions.entity(id).query_first(2).await.unwrap();
+        }
+
+        stage.stop_leader().await;
+
+        assert_eq!(stage.committed().await, 1_000);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_entity_keeps_answering_while_the_hooks_of_others_are_overdue() {
+    let stage = Stage::start(1, 1, 1, SECOND).await;
+    let mut saved = stage.database.saved.subscribe();
+    stage.open(100).await;
+    // This session becomes idle 20 seconds after the others.
+    stage.sessions.entity("late").work(20 * SECOND).timeout(60 * SECOND).await.unwrap();
+    stage.sessions.entity("late").open().await.unwrap();
+
+    timeout(300 * SECOND, saved.wait_for(|saved| *saved == 50)).await.unwrap().unwrap();
+    assert_eq!(stage.sessions.entity("late").stops().timeout(SECOND).await, Ok(0));
+
+    timeout(300 * SECOND, saved.wait_for(|saved| *saved == 101)).await.unwrap().unwrap();
 }
 
 /// The database saves 250 sessions a second.
