@@ -23,6 +23,11 @@ impl<'de> Deserialize<'de> for Size {
 
 pub(super) fn size(text: &str) -> Option<u64> {
     let text = text.trim().to_lowercase().replace('_', "").replace("bytes", "b").replace("byte", "b");
+    if !text.contains(char::is_alphabetic) && text.contains('.') {
+        // The dot of `4.096` probably separates thousands, and the library would read 4 bytes.
+        return None;
+    }
+
     // The library returns the largest number for all larger ones.
     text.parse::<bytesize::ByteSize>().ok().map(|size| size.0).filter(|bytes| *bytes < u64::MAX)
 }
