@@ -6,8 +6,10 @@
 
 pub use crate::client::{recover_group, recover_lost_groups};
 #[cfg(feature = "config")]
-pub use crate::node::services::backup::BackupFolder;
-pub use crate::node::services::backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
+pub use crate::node::ops::restore::backup::BackupFolder;
+pub use crate::node::ops::restore::backup::{BackupCluster, BackupProgress, ClusterBackupError};
+pub use crate::node::ops::restore::offline::manifest::ClusterBackup;
+pub use crate::node::ops::restore::offline::recovery::recover_as;
 pub use crate::node::{
     CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, Recover, RecoverError, RecoverGroupError,
     RecoveredCluster, RecoveredGroup, Recovery, inspect, recover,

@@ -4,13 +4,12 @@
 //! [`At`] any time, and a [`ClusterArchive`] serves repairs while the cluster runs. `docs/archive.md` in the repository has the commands,
 //! the guarantees and the costs.
 
-pub use crate::node::services::archive::status::ArchiveReport;
-pub use crate::node::services::archive::{ClusterArchive, UnpackedPoint};
+pub use crate::node::ops::restore::archive::status::ArchiveReport;
+pub use crate::node::ops::restore::archive::{ClusterArchive, UnpackedPoint};
 pub use crate::node::{Verification, Writes, WrittenEntity};
-pub use crate::storage::archive::{
-    Archive, ArchiveError, ArchiveKey, ArchiveKeyError, At, AtError, Point, PointId, TimelineId, TimelineReport,
-};
-
 #[cfg(feature = "sim-core")]
 #[doc(hidden)]
 pub use crate::storage::archive::memory::{Condition, MemoryStore};
+pub use crate::storage::archive::{
+    Archive, ArchiveError, ArchiveKey, ArchiveKeyError, At, AtError, Point, PointId, TimelineId, TimelineReport,
+};

@@ -4,8 +4,8 @@
 //! `PostgresSink` also needs `postgres`. [The guide](crate::guide::mirrors) has an example, the guarantees, and the steps for deploys and
 //! restores.
 
-pub use crate::node::services::mirror::status::{MirrorReport, MirrorState};
-pub use crate::node::services::mirror::{Mirror, MirrorError, RefusedRow, StartMirror};
+pub use crate::node::ops::mirror::status::{MirrorReport, MirrorState};
+pub use crate::node::ops::mirror::{Mirror, MirrorError, RefusedRow, StartMirror};
 #[cfg(all(feature = "postgres", feature = "export"))]
 pub use crate::storage::mirror::PostgresSink;
 pub use crate::storage::mirror::{

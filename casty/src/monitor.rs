@@ -5,33 +5,34 @@
 
 pub use crate::entity::controls::Pause;
 pub use crate::entity::table::RemainsKind;
-pub use crate::node::services::backup::BackupReport;
-pub use crate::node::services::monitor::audit::{AuditEntry, AuditList, AuditOutcome, AuditQuery, AuditedEntities};
-pub use crate::node::services::monitor::calls::CallReport;
-pub use crate::node::services::monitor::canary::{CanaryGoal, CanaryReport, CanaryVerdict};
-pub use crate::node::services::monitor::charts::{Chart, ProcessReport, Sample};
-pub use crate::node::services::monitor::entities::{
-    EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField,
+#[cfg(feature = "export")]
+pub use crate::node::ops::lines::{
+    Before, EntityDiff, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, MapDiff, Overwritten,
+    UndoPoint, ValueDiff,
 };
-pub use crate::node::services::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
-pub use crate::node::services::monitor::outcomes::{OutcomeCount, OutcomeList};
-pub use crate::node::services::monitor::runs::{
+pub use crate::node::ops::monitor::Monitor;
+pub use crate::node::ops::monitor::audit::{AuditEntry, AuditList, AuditOutcome, AuditQuery, AuditedEntities};
+pub use crate::node::ops::monitor::calls::CallReport;
+pub use crate::node::ops::monitor::canary::{CanaryGoal, CanaryReport, CanaryVerdict};
+pub use crate::node::ops::monitor::charts::{Chart, ProcessReport, Sample};
+pub use crate::node::ops::monitor::entities::{EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField};
+pub use crate::node::ops::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
+pub use crate::node::ops::monitor::outcomes::{OutcomeCount, OutcomeList};
+pub use crate::node::ops::monitor::runs::{
     CancelReport, ItemCounts, ItemDetails, RunDetails, RunList, RunName, RunQuery, RunSummary, StepDetails, UndoDetails,
 };
-pub use crate::node::services::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
-pub use crate::node::services::monitor::top::{
+pub use crate::node::ops::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
+pub use crate::node::ops::monitor::top::{
     BusyEntity, LargeEntity, OverloadedEntity, PanickingEntity, TopReport, TypeSize,
 };
-pub use crate::node::services::monitor::view::{
-    ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
-    NodeReport, NodeState, ProgramReport, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
+pub use crate::node::ops::monitor::view::{
+    ClusterReport, Disk, Event, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails, NodeReport,
+    NodeState, ProgramReport, ReplicaReport, ReplicaState, Stop, TypeReport,
 };
-pub use crate::node::services::monitor::{Monitor, MonitorError};
-pub use crate::node::services::repairs::audit::AuditedChange;
+pub use crate::node::ops::repairs::audit::AuditedChange;
 #[cfg(feature = "export")]
-pub use crate::node::services::repairs::erase::Remains;
+pub use crate::node::ops::repairs::erasure::remains::Remains;
 #[cfg(feature = "export")]
-pub use crate::node::services::repairs::transfer::{
-    Before, EntityDiff, Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
-    MapDiff, Overwritten, UndoPoint, ValueDiff,
-};
+pub use crate::node::ops::repairs::transfer::export::{Export, ExportSummary};
+pub use crate::node::ops::report::{Finding, MonitorError, Status};
+pub use crate::node::ops::restore::backup::BackupReport;

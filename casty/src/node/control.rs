@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use super::cluster::admission::Expected;
 use super::cluster::bootstrap::Charter;
 use super::cluster::meta::{Command, Verdict};
-use super::services::archive::orders::{Order, Outcome};
-use super::services::compaction::{Indexes, Purged};
-use super::services::erasure;
+use super::ops::mirror::orders as mirror;
+use super::ops::repairs::compaction::{Indexes, Purged};
+use super::ops::repairs::erasure;
+use super::ops::restore::archive::orders::{Order, Outcome};
 use super::services::group_recovery::RecoveryAnswer;
-use super::services::mirror::orders as mirror;
 use super::services::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
@@ -61,7 +61,7 @@ pub(crate) enum ControlMessage {
     Pong { sent: u64 },
     /// The sender has started entity types with these needs. An empty list of values replaces the needs of an earlier program.
     Needs(Vec<TypeNeeds>),
-    /// Asks the receiver to [purge](super::services::compaction) its logs up to these indexes. Only nodes that can read level 1 get this message.
+    /// Asks the receiver to [purge](super::ops::repairs::compaction) its logs up to these indexes. Only nodes that can read level 1 get this message.
     Purge { id: u64, through: Indexes },
     /// The answer to a [`Purge`](Self::Purge).
     Purged { id: u64, purged: Purged },

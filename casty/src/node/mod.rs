@@ -1,7 +1,7 @@
 //! Nodes of a cluster.
 
 mod calls;
-mod cluster;
+pub(super) mod cluster;
 mod config;
 mod context;
 mod control;
@@ -13,8 +13,8 @@ mod inbound;
 mod inner;
 mod links;
 mod membership;
-mod offline;
 mod operations;
+pub(super) mod ops;
 mod peers;
 #[cfg(feature = "sim-core")]
 mod probes;
@@ -43,6 +43,15 @@ use std::sync::Arc;
 
 #[cfg(feature = "sim")]
 pub(crate) use self::cluster::meta::audit::Change as AuditChange;
+use self::inner::Inner;
+use crate::actor::remote::Addressed;
+use crate::actor::{ActorSystem, FromId, Registered};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
+use crate::entity::allocation::Placement;
+use crate::net::{Cluster, Member};
+use crate::raft::GroupStatus;
+use crate::state::Persistent;
+use crate::storage::BackupError;
 pub(crate) use calls::Calls;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::admission::Expected;
@@ -59,10 +68,10 @@ pub(crate) use control::ControlMessage;
 pub(crate) use control::decode_control;
 pub use durability::Durability;
 pub use error::{LeaveError, NotReady, StartError};
-pub use offline::archive::{Verification, Writes, WrittenEntity};
-pub use offline::inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
-pub use offline::recovery::{Recover, RecoverError, RecoveredCluster, RecoveredGroup, Recovery, recover};
-pub use services::compaction::CompactError;
+pub use ops::repairs::compaction::CompactError;
+pub use ops::restore::offline::archive::{Verification, Writes, WrittenEntity};
+pub use ops::restore::offline::inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
+pub use ops::restore::offline::recovery::{Recover, RecoverError, RecoveredCluster, RecoveredGroup, Recovery, recover};
 pub use services::entity_types::StartEntities;
 pub use services::events::ClusterEvent;
 pub(crate) use services::gateway::{ClientMessage, GatewayMessage, LookupResult, LookupTarget, QUESTION_MAX};
@@ -79,16 +88,6 @@ pub use singleton::StartSingleton;
 pub use spawn_on::SpawnOnError;
 pub(crate) use start::incarnation;
 pub use topic::{ClusterTopic, Reached};
-
-use self::inner::Inner;
-use crate::actor::remote::Addressed;
-use crate::actor::{ActorSystem, FromId, Registered};
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
-use crate::entity::allocation::Placement;
-use crate::net::{Cluster, Member};
-use crate::raft::GroupStatus;
-use crate::state::Persistent;
-use crate::storage::BackupError;
 
 /// A node of a cluster.
 ///

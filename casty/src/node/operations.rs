@@ -5,13 +5,10 @@ use std::path::PathBuf;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::ClusterEvent;
-use super::CompactError;
-use super::Node;
-use super::services::backup::BackupCluster;
-use super::services::mirror::StartMirror;
-use super::services::monitor::Monitor;
-use super::{GroupRecovery, RecoverGroupError};
+use super::ops::mirror::StartMirror;
+use super::ops::monitor::Monitor;
+use super::ops::restore::backup::BackupCluster;
+use super::{ClusterEvent, CompactError, GroupRecovery, Node, RecoverGroupError};
 use crate::actor::Topic;
 use crate::base::GroupId;
 use crate::storage::mirror::Sink;

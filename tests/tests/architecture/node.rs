@@ -32,7 +32,7 @@ fn the_methods_of_the_whole_node_are_in_few_files() {
 fn no_service_and_no_part_of_the_cluster_reaches_the_whole_node() {
     let mut files = files_with(|line| names(line, "Inner") || line.starts_with("impl Node "));
     assert!(files.contains(&"inner.rs".to_owned()));
-    files.retain(|file| file.starts_with("services/") || file.starts_with("cluster/"));
+    files.retain(|file| file.starts_with("services/") || file.starts_with("ops/") || file.starts_with("cluster/"));
     assert!(files.is_empty(), "pass them the parts that they need: {files:?}");
 }
 
@@ -66,7 +66,7 @@ fn the_monitor_only_reads() {
     let mut files = files_with(|line| {
         changes.iter().any(|name| names(line, name)) || line.contains(".retry()") || line.contains(".discard()")
     });
-    assert!(files.iter().any(|file| file.starts_with("services/repairs/")));
-    files.retain(|file| file.starts_with("services/monitor/"));
-    assert!(files.is_empty(), "move the change to `services/repairs`: {files:?}");
+    assert!(files.iter().any(|file| file.starts_with("ops/repairs/")));
+    files.retain(|file| file.starts_with("ops/monitor/"));
+    assert!(files.is_empty(), "move the change to `ops/repairs`: {files:?}");
 }

@@ -4,7 +4,7 @@ pub(super) mod admission;
 pub(super) mod bootstrap;
 pub(super) mod hand_over;
 pub(super) mod leave;
-pub(super) mod meta;
+pub(crate) mod meta;
 pub(super) mod placement;
 pub(super) mod proposals;
 pub(super) mod ready;

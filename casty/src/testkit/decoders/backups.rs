@@ -5,8 +5,8 @@ use bytes::Bytes;
 use super::whole::{check_body, encoded};
 use crate::base::GroupId;
 use crate::codec::decode;
-use crate::node::services::backup::news::{BackupFailure, BackupNews};
-use crate::node::services::backup::protocol::{Answer, BackupMessage, End, Lack, Part, Step};
+use crate::node::ops::restore::backup::news::{BackupFailure, BackupNews};
+use crate::node::ops::restore::backup::protocol::{Answer, BackupMessage, End, Lack, Part, Step};
 use crate::storage::{LogEntry, LogPosition, Payload};
 
 /// Decodes a step of a backup of the cluster, or its answer.

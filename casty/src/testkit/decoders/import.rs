@@ -8,7 +8,7 @@ use crate::base::{BoxError, EntityId};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::ledger::Replacement;
-use crate::node::services::repairs::transfer::JsonLines;
+use crate::node::ops::lines::JsonLines;
 use crate::state::map::with_entries;
 use crate::state::{Persistent, save, split_name};
 

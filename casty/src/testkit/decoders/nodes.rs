@@ -9,37 +9,36 @@ use serde::de::DeserializeOwned;
 use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
-use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
-use crate::base::{Direction, Span};
+use crate::base::{
+    Caller, Direction, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, Span, TraceContext,
+};
 use crate::codec::decode;
-use crate::entity::Build;
 use crate::entity::controls::Controls;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
-use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
-use crate::entity::table::{EntryPage, Sizes, StuckCount};
-use crate::entity::table::{IndexPage, IndexRange, MapEnds};
-use crate::entity::table::{Place, RunCount, RunCounts, RunFilter, RunLine, RunPage, RunProgress, RunView, SeenRun};
-use crate::entity::{ActorOutline, AnnouncedBuild, AnnouncedProgram, Outline};
+use crate::entity::table::{
+    Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, Place, RowName, RunCount, RunCounts,
+    RunFilter, RunLine, RunPage, RunProgress, RunView, SeenRun, Sizes, StuckCount, StuckRow, Timing,
+};
 use crate::entity::{
-    Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
-    decode_to_region, decode_to_router, encode_to_router,
+    ActorOutline, AnnouncedBuild, AnnouncedProgram, Announcement, Build, Call, Declaration, Leading, Outcome, Outline,
+    RegionMessage, Request, RouterMessage, TypeNeeds, decode_to_region, decode_to_router, encode_to_router,
 };
-use crate::ledger::Refusal;
 use crate::ledger::{
-    self, Action, Answer, Chain, Entry, FollowUp, InvocationId, KeyGuard, Kind, Number, OpenFiring, OpenStep,
-    Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
-    StoredPost, StoredReminder, StoredReply, When,
+    self, Action, Amendment, Answer, Chain, Entry, FollowUp, History, InvocationId, KeyGuard, Kind, Number, OpenFiring,
+    OpenStep, Operation, PostGuard, PostRange, Put, Refusal, ReminderGuard, Replacement, RunRow, RunState, Source,
+    Space, Stamp, Steer, StepAddress, StepName, Stop, StoredMessage, StoredPost, StoredReminder, StoredReply, When,
+    samples,
 };
-use crate::ledger::{Amendment, History, Put, Replacement, RunState, Stamp, Steer, samples};
 use crate::net::{Member, Role};
-use crate::node::archived::{Change, Progress, Verified};
-use crate::node::services::archive::orders::Order;
-use crate::node::services::mirror::orders as mirror;
-use crate::node::services::mirror::status::Obstacle;
+use crate::node::cluster::meta::archive::{Change, Progress, Verified};
+use crate::node::ops::mirror::orders as mirror;
+use crate::node::ops::mirror::status::Obstacle;
+use crate::node::ops::monitor;
+use crate::node::ops::restore::archive::orders::Order;
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
-    Terms, Verdict, decode_control, services::monitor,
+    Terms, Verdict, decode_control,
 };
 use crate::raft::LeaderId;
 use crate::state::{Schemas, StateSchema, StateShape};
@@ -557,7 +556,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
     ];
-    let erasures = crate::node::services::erasure::samples();
+    let erasures = crate::node::ops::repairs::erasure::samples();
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).chain(&erasures).map(encoded).collect()
 }
 

@@ -14,7 +14,7 @@ use super::cluster::{Cluster, ClusterGroup};
 use super::host::{CLUSTER, Name};
 use crate::base::{BoxError, StableMap};
 use crate::node::Recover;
-use crate::node::archived::{Archived, GapCause};
+use crate::node::cluster::meta::archive::{Archived, GapCause};
 use crate::storage::archive::content::{Item, Positions};
 use crate::storage::archive::memory::{Condition, MemoryStore};
 use crate::storage::archive::name::{self, Head};

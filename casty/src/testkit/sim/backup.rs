@@ -13,13 +13,15 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
-use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::oneshot;
+use tokio::sync::oneshot::error::TryRecvError;
 
 use super::clock::SimClock;
 use super::host::{CLUSTER, Host, Name};
 use super::trace::Trace;
 use crate::base::BoxError;
-use crate::node::services::backup::{BackupProgress, recover_as};
+use crate::node::ops::restore::backup::BackupProgress;
+use crate::node::ops::restore::offline::recovery::recover_as;
 use crate::storage::SimulatedDisk;
 
 /// The time from a failed attempt to the next one.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::node::services::monitor::MonitorError;
+use crate::node::ops::report::MonitorError;
 use crate::testkit::sim::Client;
 
 /// How often the operator of a node considers an order.

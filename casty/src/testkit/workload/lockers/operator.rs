@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{LOCKERS, Lockers, Started};
 use crate::base::BoxError;
-use crate::node::services::mirror::{Mirror, MirrorError};
+use crate::node::ops::mirror::{Mirror, MirrorError};
 use crate::testkit::sim::Client;
 use crate::testkit::workload::objects::locker::Open;
 use crate::testkit::workload::progress::finished;

@@ -1,5 +1,0 @@
-//! Works on the folders of stopped nodes, and on backups.
-
-pub(crate) mod archive;
-pub(super) mod inspection;
-pub(super) mod recovery;

@@ -1,0 +1,9 @@
+//! The terms in which all other layers report to an operator.
+
+mod error;
+mod finding;
+pub(super) mod words;
+
+pub use self::error::MonitorError;
+pub(crate) use self::error::{unknown_node, unread};
+pub use self::finding::{Finding, Status};
