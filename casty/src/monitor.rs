@@ -5,31 +5,32 @@
 
 pub use crate::entity::controls::Pause;
 pub use crate::entity::table::RemainsKind;
+pub use crate::node::ops::handle::Monitor;
+pub use crate::node::ops::handle::audit::AuditedChange;
 #[cfg(feature = "export")]
 pub use crate::node::ops::lines::{
     Before, EntityDiff, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, MapDiff, Overwritten,
     UndoPoint, ValueDiff,
 };
-pub use crate::node::ops::monitor::Monitor;
-pub use crate::node::ops::monitor::audit::{AuditEntry, AuditList, AuditOutcome, AuditQuery, AuditedEntities};
-pub use crate::node::ops::monitor::calls::CallReport;
-pub use crate::node::ops::monitor::canary::{CanaryGoal, CanaryReport, CanaryVerdict};
-pub use crate::node::ops::monitor::charts::{Chart, ProcessReport, Sample};
-pub use crate::node::ops::monitor::entities::{EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField};
-pub use crate::node::ops::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
-pub use crate::node::ops::monitor::outcomes::{OutcomeCount, OutcomeList};
-pub use crate::node::ops::monitor::runs::{
+pub use crate::node::ops::monitor::gather::canary::{CanaryGoal, CanaryReport, CanaryVerdict};
+pub use crate::node::ops::monitor::inspect::audit::{AuditEntry, AuditList, AuditOutcome, AuditQuery, AuditedEntities};
+pub use crate::node::ops::monitor::inspect::entities::{
+    EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField,
+};
+pub use crate::node::ops::monitor::inspect::flows::{FlowCount, FlowList, RunReport, StepReport};
+pub use crate::node::ops::monitor::inspect::outcomes::{OutcomeCount, OutcomeList};
+pub use crate::node::ops::monitor::inspect::runs::{
     CancelReport, ItemCounts, ItemDetails, RunDetails, RunList, RunName, RunQuery, RunSummary, StepDetails, UndoDetails,
 };
-pub use crate::node::ops::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
-pub use crate::node::ops::monitor::top::{
+pub use crate::node::ops::monitor::inspect::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
+pub use crate::node::ops::monitor::inspect::top::{
     BusyEntity, LargeEntity, OverloadedEntity, PanickingEntity, TopReport, TypeSize,
 };
 pub use crate::node::ops::monitor::view::{
-    ClusterReport, Disk, Event, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails, NodeReport,
-    NodeState, ProgramReport, ReplicaReport, ReplicaState, Stop, TypeReport,
+    CallReport, Chart, ClusterReport, Disk, Event, GroupKind, GroupReport, HandlerReport, Health, Histogram,
+    NodeDetails, NodeReport, NodeState, ProcessReport, ProgramReport, ReplicaReport, ReplicaState, Sample, Stop,
+    TypeReport,
 };
-pub use crate::node::ops::repairs::audit::AuditedChange;
 #[cfg(feature = "export")]
 pub use crate::node::ops::repairs::erasure::remains::Remains;
 #[cfg(feature = "export")]

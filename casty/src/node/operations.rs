@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+use super::ops::handle::Monitor;
 use super::ops::mirror::StartMirror;
-use super::ops::monitor::Monitor;
 use super::ops::restore::backup::BackupCluster;
 use super::{ClusterEvent, CompactError, GroupRecovery, Node, RecoverGroupError};
 use crate::actor::Topic;

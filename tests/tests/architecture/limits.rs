@@ -23,7 +23,7 @@ const LEFT_OUT: &[(&str, &str)] = &[
     (
         "the pace of retries and background work",
         "ASK_AFTER, ATTEMPT_MAX in node/cluster/proposals.rs, ATTEMPT_MAX in node/services/machines/access.rs, CHOICE_MAX, CONFIRMED_AFTER, DAMAGED_MAX, PROBE_AFTER, \
-         CUT_AFTER in monitor/troubles.rs, RECOUNT_AFTER, \
+         CUT_AFTER in monitor/own.rs, RECOUNT_AFTER, \
          FOLLOWED_MAX, FREE_MAX, GOOD_AFTER in net/gateway/uplink.rs, GOOD_AFTER in net/transport/keep.rs, LAG_MAX, \
          LET_GO_MAX, LOOK_AGAIN_AFTER, OTHERS_AFTER, PAUSE_MAX in net/transport/coalescer.rs, PAUSE_MAX in storage/disk/lanes.rs, \
          RESUME_MAX, RETRY_AFTER, RETURNED_MAX, SET_BACK_AFTER, STALL_MAX, STEP_MAX, UNSAVED_CHECKPOINTS_MAX, WARN_AFTER, \

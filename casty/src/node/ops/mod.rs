@@ -1,5 +1,6 @@
 //! The code for operators. `ARCHITECTURE.md` has its layers, and `tests/tests/architecture/node.rs` enforces them.
 
+pub(crate) mod handle;
 #[cfg(feature = "export")]
 pub(crate) mod lines;
 pub(super) mod meters;

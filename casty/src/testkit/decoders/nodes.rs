@@ -142,11 +142,11 @@ pub fn control(bytes: &[u8]) -> bool {
 
 /// Decodes the question of an operator to a node, or its answer.
 pub fn query(bytes: &[u8]) -> bool {
-    check_body(bytes, |bytes| decode_control::<monitor::query::Query>(bytes).ok(), encoded)
+    check_body(bytes, |bytes| decode_control::<monitor::protocol::Query>(bytes).ok(), encoded)
 }
 
 pub(super) fn operators_queries() -> Vec<Vec<u8>> {
-    monitor::query::samples().iter().map(encoded).collect()
+    monitor::protocol::samples::samples().iter().map(encoded).collect()
 }
 
 /// Decodes a message between the replicas of a state machine.

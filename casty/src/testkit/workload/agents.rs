@@ -20,7 +20,7 @@ use crate::base::BoxError;
 use crate::cell::{HandlesFlow, RunId};
 use crate::entity::{Entities, EntityTypeError, OutcomeError};
 use crate::ledger::{CancelCause, Outcome, RunState};
-use crate::node::ops::monitor::runs::RunName;
+use crate::node::ops::monitor::inspect::runs::RunName;
 use crate::node::{Node, NodeConfig};
 use crate::testkit::Program;
 

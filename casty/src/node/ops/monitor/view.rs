@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::calls::CallReport;
-use super::charts::ProcessReport;
-use crate::base::{GroupId, NodeId};
+use crate::base::{GroupId, NodeId, Tally};
+use crate::entity::LeftOut;
 use crate::entity::controls::Pause;
 use crate::node::ops::mirror::status::MirrorReport;
 use crate::node::ops::report::{Finding, Status};
@@ -54,10 +53,10 @@ pub struct ClusterReport {
     pub bucket_bounds_us: Vec<u64>,
     /// Not every operator may see these ids.
     #[serde(skip)]
-    pub(super) left_out: crate::entity::LeftOut,
+    pub(crate) left_out: crate::entity::LeftOut,
     /// The sentence that names the entities of each finding about new variants.
     #[serde(skip)]
-    pub(super) variant_users: BTreeMap<String, String>,
+    pub(crate) variant_users: BTreeMap<String, String>,
 }
 
 /// The health of a cluster. `Display` gives the headline and the advice.
@@ -290,4 +289,115 @@ pub struct Event {
     pub status: Status,
     /// The change.
     pub text: String,
+}
+
+/// The calls with one message to one entity type in the last minute, as their callers on all nodes and clients have seen them. It lacks
+/// reminders and posts.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct CallReport {
+    /// The name of the entity type.
+    #[serde(rename = "type")]
+    pub entity_type: String,
+    /// The name of the message.
+    pub message: String,
+    /// The number of calls that have ended.
+    pub calls: u64,
+    /// Their rate.
+    pub per_second: f64,
+    /// How many of them have failed. The `Err` of a handler is an answer, and no failure.
+    pub failed: u64,
+    /// Those by their cause: `timeout`, `overloaded`, `unavailable`, `panicked`, `unknown` or `refused`.
+    pub causes: BTreeMap<&'static str, u64>,
+    /// Whether at least 5 % have failed throughout the last 30 seconds. That is a finding.
+    pub is_failing: bool,
+    /// The median of the time until the answer or the failure, in microseconds.
+    pub p50_us: u64,
+    /// The 99th percentile of that time.
+    pub p99_us: u64,
+}
+
+/// The figures of a node or of a cluster over the last hour.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct Chart {
+    /// The time between two samples. Longer gaps have no figures.
+    pub period_ms: u64,
+    /// The samples, the oldest first.
+    pub samples: Vec<Sample>,
+}
+
+/// The figures of one period. For a cluster, percentiles are those of its slowest node, and all other figures are sums.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Sample {
+    /// The end of the period.
+    pub time_ms: u64,
+    /// The number of nodes that have sent figures.
+    pub nodes: u32,
+    /// The calls to entities that have ended, on the nodes of their callers. Those of a client count on its node.
+    pub calls: u64,
+    /// How many of them have failed.
+    pub failed: u64,
+    /// The 99th percentile of their time, in microseconds.
+    pub call_p99_us: Option<u64>,
+    /// The handlers of entities that have run, also for clients, reminders and posts.
+    pub handled: u64,
+    /// The 99th percentile of the time of a commit.
+    pub commit_p99_us: Option<u64>,
+    /// The 99th percentile of the time of a sync of the disk.
+    pub sync_p99_us: Option<u64>,
+    /// The entities in memory.
+    pub entities: u64,
+    /// The requests that have ended without an answer, and may have been applied.
+    pub unknown_outcomes: u64,
+    /// The requests that were sent once more, because a leader has not answered.
+    pub repeated: u64,
+    /// The processor time of the process, in percent of one core. Only Linux has this figure.
+    pub processor_percent: Option<u64>,
+    /// The resident memory of the process. Only Linux has this figure.
+    pub memory_bytes: Option<u64>,
+    /// The bytes of all files on the disk of the `data_dir`.
+    pub disk_used_bytes: Option<u64>,
+}
+
+/// The process of a node. Only Linux has the optional figures.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessReport {
+    /// The number of cores that it may use.
+    pub cores: u32,
+    /// Its processor time in the last period, in percent of one core.
+    pub processor_percent: Option<u64>,
+    /// Its resident memory.
+    pub memory_bytes: Option<u64>,
+    /// The memory of its machine, or the limit of its container if that is lower.
+    pub memory_max_bytes: Option<u64>,
+}
+
+impl ClusterReport {
+    /// Returns a report without nodes.
+    pub(crate) fn empty(name: &str, served_by: &NodeId, time_ms: u64, health: Health) -> Self {
+        Self {
+            name: name.to_owned(),
+            served_by: served_by.clone(),
+            time_ms,
+            health,
+            nodes: Vec::new(),
+            groups: Vec::new(),
+            types: Vec::new(),
+            handlers: Vec::new(),
+            calls: Vec::new(),
+            last_backup: None,
+            archive: None,
+            mirrors: Vec::new(),
+            pauses: Vec::new(),
+            stuck: None,
+            stuck_is_cut: false,
+            events: Vec::new(),
+            bucket_bounds_us: Tally::bounds().collect(),
+            left_out: LeftOut::default(),
+            variant_users: BTreeMap::new(),
+        }
+    }
 }

@@ -3,18 +3,14 @@
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::Repairs;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, label, list};
 use crate::entity::Steering;
-use crate::entity::controls::{Controls, PAUSES_MAX, Pause, Rank, Stage, Trial};
+use crate::entity::controls::{Controls, Pause, Rank, Stage, Trial};
 use crate::ledger::millis;
 use crate::node::cluster::meta::{Command, Verdict};
-use crate::node::ops::monitor::Monitor;
-use crate::node::ops::monitor::canary::{CanaryGoal, CanaryReport};
 use crate::node::ops::report::{MonitorError, unknown_node};
 
 /// How long the meta group may take to change the controls.
@@ -24,9 +20,9 @@ const DECISION_TIME: Duration = Duration::from_secs(6);
 const SPREAD_TIME: Duration = Duration::from_secs(3);
 
 /// How long an order waits for leaderships to move. With slow handlers, they move later.
-const MOVE_TIME: Duration = Duration::from_secs(4);
+pub(crate) const MOVE_TIME: Duration = Duration::from_secs(4);
 
-fn refused(action: &str, why: impl std::fmt::Display) -> MonitorError {
+pub(crate) fn refused(action: &str, why: impl std::fmt::Display) -> MonitorError {
     MonitorError::Refused(format!("cannot {action}: {why}"))
 }
 
@@ -36,7 +32,7 @@ impl Repairs {
     }
 
     /// Has the meta group store a change of the controls, and waits until the nodes obey it. `change` runs again after a conflict.
-    async fn control<T>(
+    pub(crate) async fn control<T>(
         &self,
         action: &str,
         change: impl Fn(&mut Controls) -> Result<T, MonitorError>,
@@ -72,7 +68,7 @@ impl Repairs {
     }
 
     /// Returns the pause that an operator means by these names.
-    fn pause_of(&self, entity_type: &str, flow: Option<&str>) -> Result<Pause, MonitorError> {
+    pub(crate) fn pause_of(&self, entity_type: &str, flow: Option<&str>) -> Result<Pause, MonitorError> {
         let types = self.monitoring.entity_types();
         let unknown_type = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
         let tag = types.named(entity_type).ok_or_else(unknown_type)?.tag();
@@ -101,7 +97,7 @@ impl Repairs {
         Err(MonitorError::NotFound(format!("{wanted}; the program of this node has {known}")))
     }
 
-    async fn start_canary(&self, name: &str, groups_max: NonZeroUsize) -> Result<(), MonitorError> {
+    pub(crate) async fn start_canary(&self, name: &str, groups_max: NonZeroUsize) -> Result<(), MonitorError> {
         let action = &format!("make {} the canary", label(&name));
         let topology = self.core.topology().ok_or_else(|| unknown_node(name))?;
         let (&node, _) =
@@ -147,7 +143,7 @@ impl Repairs {
     }
 
     /// Gives the trial its last stage, and returns the label of its build.
-    async fn end_trial(&self, action: &str, stage: Stage) -> Result<String, MonitorError> {
+    pub(crate) async fn end_trial(&self, action: &str, stage: Stage) -> Result<String, MonitorError> {
         self.control(action, |controls| {
             let missing = || refused(action, "there is none; `casty canary start NODE` moves groups to a node");
             let trial = controls.trial.as_mut().ok_or_else(missing)?;
@@ -166,118 +162,11 @@ impl Repairs {
     }
 
     /// Returns the groups that a stopped build leads, and those that have no leader.
-    fn groups_on_stopped_build(&self) -> Vec<GroupId> {
+    pub(crate) fn groups_on_stopped_build(&self) -> Vec<GroupId> {
         let groups = self.core.router().groups().into_iter();
         groups
             .filter(|it| it.leader.is_none_or(|it| self.steering().is_stopped(it.leader.node)))
             .map(|it| it.group)
             .collect()
-    }
-}
-
-impl Monitor {
-    /// Pauses one flow of an entity type, or else all its background work: its reminders, its flows, and the posts to it. Calls continue,
-    /// and new work is stored. Waits up to three seconds for all reachable nodes to obey. Attempts that have begun still end, and
-    /// posts that were made still reach other types.
-    ///
-    /// The pause outlasts restarts, and degrades the health until [`resume`](Self::resume). The deadlines of runs keep counting. A run
-    /// that is cancelled or past its deadline is undone after the pause. A flow is named by its wire name, the last part of that, or its method.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the type or the flow is unknown, below [level](crate::cluster::Node::level) 3, and without a majority of the meta group.
-    pub fn pause<'a>(
-        &'a self,
-        entity_type: &'a str,
-        flow: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<Pause, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let pause = repairs.pause_of(entity_type, flow)?;
-            let add = |Controls { pauses, .. }: &mut Controls| {
-                if let Some(earlier) = pauses.iter().find(|it| it.entity_type == entity_type && it.flow == pause.flow) {
-                    return Ok(earlier.clone());
-                }
-                if pauses.len() >= PAUSES_MAX {
-                    return Err(refused(
-                        "pause",
-                        format_args!("the cluster has {PAUSES_MAX} pauses; resume some first"),
-                    ));
-                }
-                pauses.push(pause.clone());
-                Ok(pause.clone())
-            };
-            repairs.control("pause", add).await
-        }
-        .boxed()
-    }
-
-    /// Ends the [pause](Self::pause) with the same arguments, if there is one. Returns the other pauses of the type, which stay.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`pause`](Self::pause).
-    pub fn resume<'a>(
-        &'a self,
-        entity_type: &'a str,
-        flow: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<Vec<Pause>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let pause = repairs.pause_of(entity_type, flow)?;
-            let remove = |Controls { pauses, .. }: &mut Controls| {
-                pauses.retain(|it| it.entity_type != entity_type || it.flow != pause.flow);
-                Ok(pauses.iter().filter(|it| it.entity_type == entity_type).cloned().collect())
-            };
-            repairs.control("resume", remove).await
-        }
-        .boxed()
-    }
-
-    /// Makes a node the canary, and moves up to this many of its groups with entities to it. If the cluster has one such group, the canary
-    /// gets all the traffic. It replaces an earlier canary, and loses the groups when it restarts.
-    ///
-    /// Without this, a new [build](crate::cluster::NodeConfig::build) leads only where no earlier one can: the other voters are gone, or a
-    /// request needs a handler, a type or a version that they lack.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node does not answer, holds no entities or has no new build, below [level](crate::cluster::Node::level) 3, and without a majority of the
-    /// meta group.
-    pub fn start_canary<'a>(
-        &'a self,
-        node: &'a str,
-        groups: NonZeroUsize,
-    ) -> BoxFuture<'a, Result<CanaryReport, MonitorError>> {
-        async move {
-            self.repairs()?.start_canary(node, groups).await?;
-            self.check_canary(&CanaryGoal::default()).await
-        }
-        .boxed()
-    }
-
-    /// Lets all nodes with the build of the [canary](Self::start_canary) lead their share. Returns the label of that build.
-    ///
-    /// # Errors
-    ///
-    /// Fails if there is no canary, or it was stopped or has restarted.
-    pub fn accept_canary(&self) -> BoxFuture<'_, Result<String, MonitorError>> {
-        async move { self.repairs()?.end_trial("accept the canary", Stage::Accepted).await }.boxed()
-    }
-
-    /// Moves the leaderships away from all nodes with the build of the [canary](Self::start_canary), also after it was accepted. Returns
-    /// the groups that no earlier build leads after some seconds.
-    ///
-    /// # Errors
-    ///
-    /// Fails if there is no canary. That is also so once all nodes run its build.
-    pub fn stop_canary(&self) -> BoxFuture<'_, Result<Vec<GroupId>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            repairs.end_trial("stop the canary", Stage::Stopped).await?;
-            repairs.core.wait_until(Instant::now() + MOVE_TIME, || repairs.groups_on_stopped_build().is_empty()).await;
-            Ok(repairs.groups_on_stopped_build())
-        }
-        .boxed()
     }
 }

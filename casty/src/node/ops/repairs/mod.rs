@@ -5,9 +5,8 @@
 
 pub(crate) mod audit;
 pub(crate) mod compaction;
-mod controls;
+pub(super) mod controls;
 pub(crate) mod erasure;
-mod orders;
 mod removal;
 mod runs;
 #[cfg(feature = "export")]
@@ -17,7 +16,7 @@ use std::sync::Arc;
 
 use self::erasure::Erasure;
 use super::monitor::Monitoring;
-use super::monitor::stuck::StuckReport;
+use super::monitor::inspect::stuck::StuckReport;
 use super::report::MonitorError;
 use crate::actor::AskError;
 use crate::base::line;
@@ -26,15 +25,15 @@ use crate::node::core::Core;
 
 /// The part of a node that changes the cluster for operators.
 pub(crate) struct Repairs {
-    core: Arc<Core>,
+    pub(super) core: Arc<Core>,
     proposals: Arc<Proposals>,
-    monitoring: Arc<Monitoring>,
-    erasure: Arc<Erasure>,
+    pub(super) monitoring: Arc<Monitoring>,
+    pub(super) erasure: Arc<Erasure>,
 }
 
 /// An operator's action on stuck work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Remedy {
+pub(super) enum Remedy {
     Retry,
     Discard,
 }
@@ -49,7 +48,7 @@ impl Repairs {
         Arc::new(Self { core, proposals, monitoring, erasure })
     }
 
-    async fn repair_stuck(&self, stuck: &StuckReport, remedy: Remedy) -> Result<(), MonitorError> {
+    pub(super) async fn repair_stuck(&self, stuck: &StuckReport, remedy: Remedy) -> Result<(), MonitorError> {
         let stuck = self.monitoring.handle_of(stuck)?;
         let repaired = match remedy {
             Remedy::Retry => stuck.retry().await,

@@ -8,7 +8,7 @@ use super::Repairs;
 use crate::base::{Level, NodeKey, label};
 use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::meta::{Command, Stay};
-use crate::node::ops::monitor::query::{Answer, Question};
+use crate::node::ops::monitor::protocol::{Answer, Question};
 use crate::node::ops::report::{MonitorError, unknown_node};
 use crate::node::peers::Capability;
 
@@ -19,7 +19,7 @@ const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
 const REMOVAL_MAX: Duration = Duration::from_secs(10);
 
 impl Repairs {
-    pub(super) async fn ask_to_leave(&self, node: &str) -> Result<(), MonitorError> {
+    pub(crate) async fn ask_to_leave(&self, node: &str) -> Result<(), MonitorError> {
         let cannot = |why| format!("cannot make {} leave: {why}", label(&node));
         let topology = self.core.topology().ok_or_else(|| unknown_node(node))?;
         let (&key, _) =
@@ -44,7 +44,7 @@ impl Repairs {
         Err(MonitorError::Refused(cannot(refusal)))
     }
 
-    pub(super) async fn remove_node(&self, node: &str) -> Result<(), MonitorError> {
+    pub(crate) async fn remove_node(&self, node: &str) -> Result<(), MonitorError> {
         let cannot = |why: &str| format!("cannot remove {}: {why}", label(&node));
         let topology = self.core.topology().ok_or_else(|| unknown_node(node))?;
         let (&key, entry) =
@@ -60,7 +60,7 @@ impl Repairs {
         Ok(())
     }
 
-    pub(super) async fn remove_machine(&self, name: &str) -> Result<(), MonitorError> {
+    pub(crate) async fn remove_machine(&self, name: &str) -> Result<(), MonitorError> {
         let cannot = |why: &str| format!("cannot remove the state machine `{}`: {why}", label(&name));
         let unknown = || MonitorError::NotFound(format!("the state machine `{}`", label(&name)));
         let topology = self.core.topology().ok_or_else(unknown)?;

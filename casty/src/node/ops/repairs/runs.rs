@@ -4,11 +4,11 @@ use super::Repairs;
 use crate::actor::{AskError, AskFailure};
 use crate::base::line;
 use crate::ledger::{Cancel, CancelCause, RunKey, RunState, Steer};
-use crate::node::ops::monitor::runs::{CancelReport, RunDetails, RunName};
+use crate::node::ops::monitor::inspect::runs::{CancelReport, RunDetails, RunName};
 use crate::node::ops::report::MonitorError;
 
 impl Repairs {
-    pub(super) async fn cancel_run(&self, name: &RunName, is_forced: bool) -> Result<RunDetails, MonitorError> {
+    pub(crate) async fn cancel_run(&self, name: &RunName, is_forced: bool) -> Result<RunDetails, MonitorError> {
         let too_late = |state| {
             MonitorError::Refused(format!(
                 "cannot cancel {name}: its outcome is fixed already, and its state is `{state}`"
@@ -33,7 +33,7 @@ impl Repairs {
         }
     }
 
-    pub(super) async fn skip_undo(&self, name: &RunName, number: u16) -> Result<RunDetails, MonitorError> {
+    pub(crate) async fn skip_undo(&self, name: &RunName, number: u16) -> Result<RunDetails, MonitorError> {
         let run = self.monitoring.run_details(name).await?;
         if run.skip != Some(number) {
             let why = format!(

@@ -1,21 +1,18 @@
 //! Deletes an entity for an operator, and reports its remains.
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use serde::Serialize;
 
 use crate::base::{EntityId, label};
 use crate::codec::tag;
 use crate::entity::shard_of;
 use crate::entity::table::{RemainsKind, Subject};
-use crate::node::ops::monitor::Monitor;
 use crate::node::ops::repairs::Repairs;
 use crate::node::ops::report::MonitorError;
 
 /// The most bytes of the id and the texts of one search.
 const SEARCHED_BYTES_MAX: usize = 4 << 10;
 
-/// Rows of one kind and one holder that remain of an [erased](Monitor::erase) entity.
+/// Rows of one kind and one holder that remain of an [erased](crate::monitor::Monitor::erase) entity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Remains {
@@ -32,69 +29,8 @@ pub struct Remains {
     pub until_ms: Option<u64>,
 }
 
-impl Monitor {
-    /// [Deletes](Self::delete) an entity if it exists, takes its id out of the audit record, and returns its [remains](Self::remains).
-    /// Repeat the call until there are none, and then [compact](Self::compact) the files. The
-    /// [guide](crate::guide::entities#erasing-the-bytes-of-a-deleted-entity) has all steps.
-    ///
-    /// # Errors
-    ///
-    /// Fails like [`remains`](Self::remains). The entity may be deleted then.
-    pub fn erase<'a>(
-        &'a self,
-        entity_type: &'a str,
-        id: &'a str,
-        texts: &'a [&'a str],
-    ) -> BoxFuture<'a, Result<Vec<Remains>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let subject = repairs.subject(entity_type, id, texts)?;
-            // A repetition deletes nothing, so it does not bring the id back into a compacted log.
-            match repairs.delete(entity_type, id).await {
-                Ok(()) | Err(MonitorError::NotFound(_)) => {}
-                Err(error) => return Err(error),
-            }
-            self.forget_in_audit(entity_type, id).await?;
-            let remains = repairs.remains(&subject, texts).await?;
-            let is_own = |it: &Remains| it.entity_type == entity_type && it.id.as_ref() == Some(&subject.id);
-            if !remains.iter().any(|it| is_own(it) && it.kind == RemainsKind::State) {
-                return Ok(remains);
-            }
-            // An entity without state can have a row too, and an undo can create its entity again.
-            repairs.delete_rows(entity_type, id).await?;
-            repairs.remains(&subject, texts).await
-        }
-        .boxed()
-    }
-
-    /// Searches all groups for the rows of an entity, for the posts and runs of other entities that address it, and for any row that has one
-    /// of the `texts`. It also searches the ids in the audit record for them. It changes no entity.
-    /// It does not search state machines, logs, files, backups or the archive.
-    ///
-    /// Requires the feature `export`.
-    ///
-    /// The search reads all stored work, and with texts all data of the entities. It may wait some seconds for callers to release replies.
-    ///
-    /// # Errors
-    ///
-    /// Fails with [`MonitorError::Refused`] for an entity in a database and for an empty text, and with [`MonitorError::Unavailable`] if a
-    /// group has no leader, or one that runs an earlier release.
-    pub fn remains<'a>(
-        &'a self,
-        entity_type: &'a str,
-        id: &'a str,
-        texts: &'a [&'a str],
-    ) -> BoxFuture<'a, Result<Vec<Remains>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            repairs.remains(&repairs.subject(entity_type, id, texts)?, texts).await
-        }
-        .boxed()
-    }
-}
-
 impl Repairs {
-    fn subject(&self, entity_type: &str, id: &str, texts: &[&str]) -> Result<Subject, MonitorError> {
+    pub(crate) fn subject(&self, entity_type: &str, id: &str, texts: &[&str]) -> Result<Subject, MonitorError> {
         let declaration = self.monitoring.inspector(entity_type)?.declaration;
         let refuse = |why: &str| Err(MonitorError::Refused(format!("cannot search `{}`: {why}", label(&entity_type))));
         if declaration.store.is_some() {
@@ -117,7 +53,7 @@ impl Repairs {
         })
     }
 
-    async fn remains(&self, subject: &Subject, texts: &[&str]) -> Result<Vec<Remains>, MonitorError> {
+    pub(crate) async fn remains(&self, subject: &Subject, texts: &[&str]) -> Result<Vec<Remains>, MonitorError> {
         let mut hits = self.erasure.search(subject).await?;
         // Each group is read at another moment, so a post may have carried data into a group that was read before.
         if hits.0.is_empty() {

@@ -1,7 +1,7 @@
 //! Exports and imports the entities of a running cluster as [lines](crate::node::ops::lines).
 
 pub(crate) mod export;
-pub(super) mod import;
+pub(crate) mod import;
 mod sources;
 mod undo;
 

@@ -1,0 +1,123 @@
+//! Takes a sample of each period, and sends it to all other nodes, so that the figures of a node outlast it.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::time::Instant;
+
+use crate::base::{NodeId, Tally};
+use crate::ledger::millis;
+use crate::node::ops::monitor::Monitoring;
+use crate::node::ops::monitor::protocol::{Answer, Query, Question};
+use crate::node::ops::monitor::view::{NodeDetails, ProcessReport, Sample};
+use crate::node::ops::monitor::watch::charts::PERIOD_MS;
+use crate::node::ops::monitor::watch::process::Usage;
+use crate::node::peers::Capability;
+
+/// How long a node may take to send the samples from before this node's start.
+const EARLIER_CHART_MAX: Duration = Duration::from_secs(2);
+
+pub(crate) struct Begin {
+    at: Instant,
+    time_ms: u64,
+    details: NodeDetails,
+    usage: Usage,
+}
+
+impl Monitoring {
+    /// Ends the present period if its time is over, and sends its sample to the other nodes.
+    pub(crate) fn record_period(&self) {
+        let now_ms = millis(self.core.env().now());
+        // The periods of all nodes end at the same times, so that their samples can be added.
+        let time_ms = now_ms - now_ms % PERIOD_MS;
+        if !self.charts.lock().is_closed {
+            self.record_period_until(time_ms, now_ms);
+        }
+    }
+
+    /// Ends the present period early, because the node stops. Returns `false` if it has done so before.
+    pub(super) fn record_last_period(&self) -> bool {
+        if std::mem::replace(&mut self.charts.lock().is_closed, true) {
+            return false;
+        }
+        let now_ms = millis(self.core.env().now());
+        let time_ms = now_ms - now_ms % PERIOD_MS;
+        // The tick that ends the period before this one may not have come yet.
+        self.record_period_until(time_ms, now_ms);
+        self.record_period_until(time_ms + PERIOD_MS, now_ms);
+        true
+    }
+
+    fn record_period_until(&self, time_ms: u64, now_ms: u64) {
+        if self.charts.lock().begin.as_ref().is_some_and(|begin| begin.time_ms == time_ms) {
+            return;
+        }
+        // A simulation must not depend on its machine.
+        let usage = if self.core.env().handler_threads().is_some() { Usage::read() } else { Usage::default() };
+        let details = self.vitals().details;
+        let next = Begin { at: Instant::now(), time_ms, details: details.clone(), usage };
+        let Some(begin) = self.charts.lock().begin.replace(next) else { return };
+        let length = begin.at.elapsed();
+        let calls = self.end_period(length);
+        let p99 = |now: &[u64], before: &[u64]| {
+            let added: Vec<_> = now.iter().zip(before).map(|(now, before)| now.saturating_sub(*before)).collect();
+            Tally::percentile(&added, 99)
+        };
+        let processor = usage.processor.zip(begin.usage.processor).map(|(now, before)| now.saturating_sub(before));
+        let sample = Sample {
+            time_ms,
+            nodes: 1,
+            calls: calls.calls(),
+            failed: calls.failed(),
+            call_p99_us: Tally::percentile(&calls.times, 99),
+            handled: details.calls.saturating_sub(begin.details.calls),
+            commit_p99_us: p99(&details.commit_time.counts, &begin.details.commit_time.counts),
+            sync_p99_us: p99(&details.sync_time.counts, &begin.details.sync_time.counts),
+            entities: details.entities,
+            unknown_outcomes: details.unknown_outcomes.saturating_sub(begin.details.unknown_outcomes),
+            repeated: details.repeated.saturating_sub(begin.details.repeated),
+            processor_percent: processor.map(|time| (time.as_millis() * 100 / length.as_millis().max(1)) as u64),
+            memory_bytes: usage.memory_bytes,
+            disk_used_bytes: details.disk.map(|disk| disk.used_bytes),
+        };
+        let cores = usage.processor.and_then(|_| std::thread::available_parallelism().ok());
+        self.charts.lock().process = ProcessReport {
+            cores: cores.map_or(1, |cores| cores.get() as u32),
+            processor_percent: sample.processor_percent,
+            memory_bytes: usage.memory_bytes,
+            memory_max_bytes: usage.memory_max_bytes,
+        };
+        if self.has_monitor() {
+            self.share(sample, now_ms);
+        }
+    }
+
+    fn share(&self, mut sample: Sample, now_ms: u64) {
+        self.charts.lock().complete(self.core.id(), &mut sample);
+        self.charts.lock().add(self.core.id().clone(), sample.clone(), now_ms);
+        let news = Query::News { sample, backup: self.backups.last() };
+        for member in self.core.links().members() {
+            if member.key != self.core.me() && self.core.links().supports(member.key, Capability::Concerns) {
+                self.send_query(member.key, &news);
+            }
+        }
+    }
+
+    /// Returns the samples from before `until_ms` that the node with the longest memory has.
+    pub(crate) async fn earlier_samples(&self, node: Option<NodeId>, after_ms: u64, until_ms: u64) -> Vec<Sample> {
+        let links = self.core.links();
+        let others = links.members().into_iter().filter(|member| member.key != self.core.me());
+        let others = others.filter(|member| links.supports(member.key, Capability::Concerns));
+        let question = Question::Chart { node, after_ms };
+        let ask = |key| self.query(key, question.clone(), EARLIER_CHART_MAX).boxed();
+        // A few nodes are enough, unless all of them have restarted too.
+        let answers = futures_util::future::join_all(others.take(4).map(|it| ask(it.key)).collect::<Vec<_>>()).await;
+        let charts = answers.into_iter().filter_map(|answer| match answer? {
+            Answer::Chart(samples) => Some(samples),
+            _ => None,
+        });
+        let mut samples = charts.max_by_key(Vec::len).unwrap_or_default();
+        samples.retain(|sample| sample.time_ms <= until_ms);
+        samples
+    }
+}

@@ -1,0 +1,118 @@
+//! Faults that leave all groups working: types and singletons that do not run, certificates of HTTPS that expire, and failed backups.
+
+use std::collections::BTreeSet;
+
+use super::survey::Survey;
+use crate::base::{CollectTree, NodeKey, label, line};
+use crate::codec::tag;
+use crate::net::Role;
+use crate::node::ops::monitor::protocol::vitals::Faults;
+use crate::node::ops::report::Finding;
+use crate::node::ops::report::Status::{Degraded, Ok};
+use crate::node::ops::report::words::span;
+
+impl Survey<'_> {
+    pub(crate) fn faults(&self, node: NodeKey) -> Option<&Faults> {
+        Some(&self.vitals.get(&node)?.troubles.faults)
+    }
+
+    pub(super) fn fault_findings(&self) -> Vec<Finding> {
+        let mut findings = self.types_without_node();
+        findings.extend(self.unstarted_singletons());
+        findings.extend(self.https_certificates());
+        findings.extend(self.failed_backup());
+        findings
+    }
+
+    /// Returns a node and its reason, if no reachable node can run a type. A node that says nothing may run it.
+    fn why_no_node_runs(&self, name: &str) -> Option<(NodeKey, &String)> {
+        let mut first = None;
+        for node in
+            self.nodes(|node| self.reachable.contains(&node) && self.topology.nodes()[&node].role == Role::Replica)
+        {
+            first.get_or_insert((node, self.faults(node)?.missing.get(name)?));
+        }
+        first
+    }
+
+    fn types_without_node(&self) -> Vec<Finding> {
+        let all = || self.vitals.values().map(|vitals| &vitals.troubles.faults);
+        let retired: BTreeSet<_> = all().flat_map(|faults| &faults.retired).collect_tree();
+        let missing: BTreeSet<_> = all().flat_map(|faults| faults.missing.keys()).collect_tree();
+        let subject = if self.reachable.len() < self.topology.nodes().len() { "No reachable node" } else { "No node" };
+        let mut findings = Vec::new();
+        for name in missing.difference(&retired) {
+            let Some((node, why)) = self.why_no_node_runs(name) else { continue };
+            findings.push(Finding {
+                status: Degraded,
+                text: format!("{subject} runs the entity type `{}`.", label(name)),
+                remedy: format!(
+                    "Its calls fail, and its stored work waits. On {}, {}. If the type is gone on purpose, add it to the setting `retired_types`.",
+                    self.names([node], "and"),
+                    line(why)
+                ),
+            });
+        }
+        // A forgotten entry would hide the next loss of the type.
+        for name in retired.difference(&missing) {
+            if !self.nodes_concerned(|concerns| concerns.program.versions.contains_key(&tag(name))).is_empty() {
+                findings.push(Finding {
+                    status: Ok,
+                    text: format!("The nodes run the entity type `{}`, which is in `retired_types`.", label(name)),
+                    remedy: "Remove it from the program, or from the setting.".to_owned(),
+                });
+            }
+        }
+        findings
+    }
+
+    fn unstarted_singletons(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (node, vitals) in &self.vitals {
+            // A singleton that no node runs has the finding of its type, or is retired.
+            for name in vitals.troubles.faults.unstarted.iter().filter(|name| self.why_no_node_runs(name).is_none()) {
+                let node = self.names([*node], "and");
+                findings.push(Finding {
+                    status: Degraded,
+                    text: format!("The singleton `{}` cannot start on {node}.", label(name)),
+                    // The error may quote the state, which not every operator may see.
+                    remedy: format!(
+                        "The log of {node} has the cause, unless `on_start` still waits. Remove the cause, deploy a corrected program, or \
+                         repair the state with `casty import`. The node keeps trying."
+                    ),
+                });
+            }
+        }
+        findings
+    }
+
+    fn https_certificates(&self) -> Vec<Finding> {
+        let expiry = |node| self.faults(node)?.https.as_ref().filter(|it| it.is_due).map(|it| it.expires);
+        let remedy = "Replace the files of HTTPS with a renewed certificate. The nodes read them without a restart.";
+        let expired = self.nodes(|node| expiry(node).is_some_and(|expires| expires < self.now));
+        let verbs = ["has a certificate of HTTPS that has expired", "have certificates of HTTPS that have expired"];
+        let mut findings = Vec::from_iter(self.finding(Degraded, &expired, verbs, remedy));
+        let due = self.nodes(|node| expiry(node).is_some_and(|expires| expires >= self.now));
+        if let Some(first) = due.iter().copied().filter_map(expiry).min() {
+            let left = span(first - self.now);
+            let one = format!("has a certificate of HTTPS that expires in {left}");
+            let many = format!("have certificates of HTTPS that expire soon, the first in {left}");
+            findings.extend(self.finding(Degraded, &due, [&one, &many], remedy));
+        }
+        findings
+    }
+
+    fn failed_backup(&self) -> Option<Finding> {
+        let failure = self.failed_backup.as_ref()?;
+        Some(Finding {
+            status: Degraded,
+            text: "The last backup has failed.".to_owned(),
+            remedy: format!(
+                "Remove the cause, and make another backup. {} reported {} ago: {}.",
+                label(&failure.node),
+                span(self.now.saturating_sub(failure.time_ms / 1_000)),
+                line(&failure.cause)
+            ),
+        })
+    }
+}

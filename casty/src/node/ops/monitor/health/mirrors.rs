@@ -1,0 +1,31 @@
+//! Sums up what the leaders of all groups say about each mirror.
+
+use std::collections::BTreeMap;
+
+use super::survey::Survey;
+use crate::base::Level;
+use crate::node::ops::mirror::status::{Figures, Obstacle};
+
+impl Survey<'_> {
+    /// Returns the mirrors that any program or any group has.
+    pub(crate) fn mirrors(&self) -> BTreeMap<&str, Figures> {
+        let names = self.vitals.values().flat_map(|vitals| vitals.troubles.mirrors.keys());
+        let mut mirrors: BTreeMap<_, _> = names.map(|name| (name.as_str(), Figures::default())).collect();
+        for (name, sum) in &mut mirrors {
+            if self.topology.level().number < Level::MIRRORS {
+                *sum = Figures::blocked(Obstacle::Level);
+                continue;
+            }
+            for group in self.groups.iter().filter(|group| group.id.is_data(self.topology.families())) {
+                let leader = group.leader.and_then(|leader| self.vitals.get(&leader));
+                let figures = match leader.map(|vitals| vitals.troubles.mirrors.get(*name)) {
+                    Some(Some(led)) => led.get(&group.id).cloned(),
+                    Some(None) => Some(Figures::blocked(Obstacle::NoProgram)),
+                    None => None,
+                };
+                sum.add(&figures.unwrap_or_else(|| Figures::blocked(Obstacle::NoLeader)));
+            }
+        }
+        mirrors
+    }
+}

@@ -1,0 +1,48 @@
+//! Finds links that are too slow for the election timeout.
+
+use std::cmp::Reverse;
+
+use super::survey::Survey;
+use crate::base::NodeKey;
+use crate::node::ops::monitor::protocol::vitals::SlowLink;
+use crate::node::ops::report::words::form;
+use crate::node::ops::report::{Finding, Status};
+
+impl Survey<'_> {
+    /// Returns findings that name each slow link once, under the end that has more of them.
+    pub(super) fn slow_link_findings(&self) -> Vec<Finding> {
+        let mut links = Vec::new();
+        for (&from, vitals) in &self.vitals {
+            let is_known = |link: &&SlowLink| self.topology.nodes().contains_key(&link.to);
+            links.extend(vitals.notices.slow_links.iter().filter(is_known).map(|link| (from, *link)));
+        }
+        let touches = |node: NodeKey, (from, link): &(NodeKey, SlowLink)| *from == node || link.to == node;
+        let mut nodes: Vec<_> = self.topology.nodes().iter().collect();
+        nodes.sort_by_key(|(node, entry)| {
+            (Reverse(links.iter().filter(|link| touches(**node, link)).count()), &entry.id)
+        });
+
+        let mut findings = Vec::new();
+        for (&node, _) in nodes {
+            let own: Vec<_> = links.extract_if(.., |link| touches(node, link)).collect();
+            let Some(millis) = own.iter().map(|(_, link)| u64::from(link.round_trip_ms)).max() else { continue };
+            let peers = self.nodes(|peer| peer != node && own.iter().any(|link| touches(peer, link)));
+            findings.push(Finding {
+                status: if own.iter().any(|(_, link)| link.is_avoided) { Status::Degraded } else { Status::Ok },
+                text: format!(
+                    "{} has {} to {}.",
+                    self.names([node], "and"),
+                    form(peers.len(), "a slow link", "slow links"),
+                    self.names(peers, "and")
+                ),
+                remedy: format!(
+                    "A round trip takes up to {millis} ms. Check the network and the load of these nodes. If they are that \
+                     far apart, set `election_timeout` to at least {} ms and `link_timeout` to at least {} ms on all nodes.",
+                    3 * millis,
+                    10 * millis
+                ),
+            });
+        }
+        findings
+    }
+}

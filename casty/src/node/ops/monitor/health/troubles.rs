@@ -1,0 +1,87 @@
+//! Finds nodes that answer but make no progress, because of their disk or their links to other nodes.
+
+use super::survey::{Standing, Survey};
+use crate::base::NodeKey;
+use crate::node::ops::monitor::protocol::vitals::Vitals;
+use crate::node::ops::report::Finding;
+use crate::node::ops::report::Status::{Degraded, Unavailable};
+use crate::storage::DiskTrouble;
+
+const CHECK_DISK: &str = "Check the disk and its volume. Stop no other node meanwhile. If it does not recover, stop this node and replace it.";
+
+impl Vitals {
+    /// Returns whether links of the node may be missing for a reason that has its own finding, or ends by itself.
+    fn comes_or_goes(&self) -> bool {
+        self.troubles.is_linking || self.is_stopping || self.details.waits_for.is_some()
+    }
+}
+
+impl Survey<'_> {
+    pub(super) fn disk_trouble(&self, node: NodeKey) -> Option<DiskTrouble> {
+        self.vitals.get(&node)?.troubles.disk
+    }
+
+    pub(super) fn disk_findings(&self) -> Vec<Finding> {
+        let with = |trouble| self.nodes(|node| self.disk_trouble(node) == Some(trouble));
+        let writes = |node| self.disk_trouble(node) != Some(DiskTrouble::Hangs);
+        // The core of a replica may wait for its disk, and then it answers no leader.
+        let is_held_up = |group: &Standing| {
+            let runs = |node| self.reachable.contains(&node);
+            group.has_majority_that(runs) && !group.has_majority_that(|node| runs(node) && writes(node))
+        };
+        let status = if self.groups.iter().any(is_held_up) { Unavailable } else { Degraded };
+        let findings = [
+            self.finding(
+                status,
+                &with(DiskTrouble::Hangs),
+                ["has a disk that hangs", "have disks that hang"],
+                CHECK_DISK,
+            ),
+            self.finding(
+                Degraded,
+                &with(DiskTrouble::IsVerySlow),
+                ["has a very slow disk", "have very slow disks"],
+                CHECK_DISK,
+            ),
+        ];
+        findings.into_iter().flatten().collect()
+    }
+
+    /// Returns the pairs of running nodes of which the first cannot reach the second.
+    pub(super) fn cuts(&self) -> Vec<(NodeKey, NodeKey)> {
+        // A node that only this one cannot reach may still answer a leader. If it is the leader, the groups say so themselves.
+        let is_reached_by_others =
+            |node: NodeKey| self.vitals.values().flat_map(|it| &it.led).any(|led| led.answering.contains(&node));
+        let runs = |node: &&NodeKey| {
+            (self.reachable.contains(node) || is_reached_by_others(**node))
+                && !self.vitals.get(node).is_some_and(Vitals::comes_or_goes)
+        };
+        let mut cuts = Vec::new();
+        for (from, vitals) in self.vitals.iter().filter(|(node, _)| runs(node)) {
+            for to in vitals.troubles.unreached.iter().filter(runs) {
+                // A cut that both sides see is one cut.
+                if !cuts.contains(&(*to, *from)) {
+                    cuts.push((*from, *to));
+                }
+            }
+        }
+        cuts
+    }
+
+    /// Returns a finding for each node that cannot reach running nodes.
+    pub(super) fn cut_findings(&self) -> Vec<Finding> {
+        let finding = |cuts: &[(NodeKey, NodeKey)]| Finding {
+            status: Degraded,
+            text: format!(
+                "{} cannot reach {}.",
+                self.names([cuts[0].0], "and"),
+                self.names(cuts.iter().map(|(_, to)| *to), "or")
+            ),
+            remedy: "Check the network and the firewalls between these nodes. Stop no other node meanwhile.".to_owned(),
+        };
+        let mut cuts = self.cuts();
+        // These have a finding that names the cause.
+        cuts.retain(|&(from, to)| !self.cannot_look_up(from, to) && !self.cannot_look_up(to, from));
+        cuts.chunk_by(|one, next| one.0 == next.0).map(finding).collect()
+    }
+}

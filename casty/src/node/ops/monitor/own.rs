@@ -1,0 +1,282 @@
+//! Collects what this node reports about itself.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::Monitoring;
+use super::protocol::vitals::{Concerns, Faults, Led, Notices, SlowLink, Troubles, Vitals};
+use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
+use super::watch::meters::{FaultFigures, set_faults};
+use crate::base::{CollectTree, GroupId, NodeKey, Tally, label};
+use crate::codec::tag;
+use crate::entity::controls::Work;
+use crate::ledger::millis;
+use crate::net::{CertificateState, Role, WrongSecrets};
+use crate::node::ops::report::words::argument;
+use crate::raft::Group;
+
+/// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
+const REPORTED_MAX: usize = 512;
+
+/// The most types that a node reports as missing. Each has a sentence, and the answer has to fit into a frame.
+const MISSING_TYPES_MAX: usize = 256;
+
+/// A node reports another one as cut off when it has had no link to it for this time.
+const CUT_AFTER: Duration = Duration::from_secs(2);
+
+/// A node that has just started has this time to link to all others.
+const LINKING: Duration = Duration::from_secs(5);
+
+impl Monitoring {
+    pub(super) fn vitals(&self) -> Vitals {
+        let mut types = Vec::new();
+        let mut handlers = Vec::new();
+        for meters in self.entity_types.all_meters() {
+            let (name, in_memory) = meters.in_memory();
+            types.push(TypeReport { name: name.to_owned(), in_memory });
+            handlers.extend(meters.handlers().into_iter().map(|(message, panics, counts)| HandlerReport {
+                entity_type: name.to_owned(),
+                message: message.to_owned(),
+                panics,
+                time: Histogram { counts },
+            }));
+        }
+        let calls = |handler: &HandlerReport| handler.time.counts.iter().sum::<u64>();
+        let env = self.core.env();
+        let disk = self.core.stores().vitals();
+        let (repeated, unknown_outcomes) = self.core.router().troubles();
+        let details = NodeDetails {
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+            started_ms: *self.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
+            waits_for: self.waits_for(),
+            entities: types.iter().map(|it| it.in_memory).sum(),
+            disk: disk
+                .as_ref()
+                .and_then(|disk| disk.space)
+                .map(|(used_bytes, total_bytes)| Disk { used_bytes, total_bytes }),
+            calls: handlers.iter().map(calls).sum(),
+            unknown_outcomes,
+            repeated,
+            dead_letters: env.dead_letters().total(),
+            commit_time: Histogram { counts: self.core.host().commit_times() },
+            sync_time: Histogram { counts: disk.map_or_else(|| Tally::default().counts(), |disk| disk.sync_times) },
+        };
+        Vitals {
+            details,
+            is_stopping: self.is_stopping(),
+            is_full: self.core.stores().is_full(),
+            is_blocked: env.entities_are_blocked(),
+            led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
+            types: busiest(types, |it| it.in_memory),
+            handlers: busiest(handlers, calls),
+            dead_letters: self.history.lock().own_events(self.core.id()),
+            concerns: None,
+            troubles: Troubles::default(),
+            notices: Notices::default(),
+        }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.core.readiness().stops() || self.will_stop.load(Ordering::Acquire)
+    }
+
+    /// Returns what keeps this node from taking requests after its start.
+    fn waits_for(&self) -> Option<String> {
+        if !self.ready.has_been_ready() {
+            return self.ready.missing();
+        }
+        // A program also says that it is not ready before its node stops or leaves. These have their own findings.
+        let goes = self.is_stopping() || self.core.readiness().is_leaving() || self.will_leave.load(Ordering::Acquire);
+        if goes || self.core.readiness().program_is_ready() {
+            return None;
+        }
+        let topology = self.core.topology();
+        Some(match topology.as_ref().and_then(|topology| topology.machine_awaited_by(self.core.me())) {
+            Some(name) => {
+                format!("a majority of the nodes to start the state machine `{}`; deploy the next node", label(&name))
+            }
+            None => "the program to become ready".to_owned(),
+        })
+    }
+
+    fn led(&self, group: &Arc<Group>) -> Option<Led> {
+        let term = group.leadership().borrow().ours?.term;
+        let voters = group.voter_sets();
+        let mut answering = group.answering();
+        let mut caught_up = group.roster().caught_up;
+        let votes = |node: &NodeKey| voters.iter().any(|set| set.contains(node));
+        answering.retain(|node| votes(node) && self.core.reaches(*node));
+        // A leader goes on with the disks of its followers alone. Earlier releases learn of that only here.
+        if self.core.stores().trouble().is_some() {
+            caught_up.remove(&self.core.me());
+        } else {
+            caught_up.insert(self.core.me());
+        }
+        caught_up.retain(votes);
+        Some(Led { group: group.id(), term, voters, answering, caught_up })
+    }
+
+    /// Returns the last entry of the meta group that this node has applied.
+    pub(super) fn decided(&self) -> Option<u64> {
+        self.core.host().group(GroupId::META)?.status().applied
+    }
+
+    pub(crate) fn concerns(&self) -> Concerns {
+        let topology = self.core.topology_if_admitted();
+        let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
+        let has_peers = topology.as_ref().is_some_and(|topology| topology.nodes().len() > 1);
+        let dialled = self.core.links().cluster().filter(|_| has_peers).map(|cluster| cluster.me().addr.clone());
+        let mut builds = self.entity_types.builds().by_type();
+        let types = if builds.is_empty() { Vec::new() } else { self.entity_types.all_shards() };
+        let named_builds = types.into_iter().filter_map(|(tag, name, _)| Some((name, builds.remove(&tag)?)));
+        Concerns {
+            decided: self.decided(),
+            expected_size: self.setup.expected_size,
+            holds_reminders: self.setup.holds_reminders,
+            has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),
+            is_stalled: topology.is_some() && self.core.router().leader(GroupId::META).is_none(),
+            certificate: self.setup.tls.as_ref().and_then(|tls| tls.certificate_state(dialled.as_deref())),
+            start_fault: self.start_fault.lock().clone(),
+            other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
+            machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
+            builds: named_builds.collect_tree(),
+            backup: self.backups.last(),
+            wrong_secrets: self.wrong_secrets(),
+            accepts_second_secret: self.setup.accepts_second_secret,
+            ..Concerns::default()
+        }
+    }
+
+    pub(super) fn wrong_secrets(&self) -> WrongSecrets {
+        self.core.links().cluster().map(|cluster| cluster.wrong_secrets()).unwrap_or_default()
+    }
+
+    /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have changed.
+    pub(crate) async fn check_certificate(&self) {
+        if let Some(tls) = &self.setup.tls {
+            tls.check_files().await;
+        }
+    }
+
+    /// Returns the command that continues the lost groups of this cluster through the node at an address.
+    pub(super) fn recover_command(&self, address: &str) -> String {
+        let cluster = argument(self.core.system().name());
+        format!("casty recover --running {} --cluster {cluster} {}", argument(address), self.setup.access_options())
+    }
+
+    pub(super) fn concerns_with_figures(&self) -> Box<Concerns> {
+        let mut concerns = Box::new(Concerns { program: self.program(), ..self.concerns() });
+        concerns.process = self.charts.lock().process.clone();
+        let traffic = self.traffic.lock();
+        concerns.calls = traffic.calls();
+        concerns.calls_span_ms = traffic.span_ms();
+        concerns
+    }
+
+    pub(super) fn troubles(&self) -> Troubles {
+        let topology = self.core.topology_if_admitted();
+        let now = millis(self.core.env().now());
+        let mut unreached: BTreeSet<_> = topology
+            .iter()
+            .flat_map(|it| it.nodes().keys().copied())
+            .filter(|node| !self.core.reaches(*node))
+            .collect_tree();
+        let history = self.history.lock();
+        let is_long_ago = |since: u64| Duration::from_millis(now.saturating_sub(since)) >= CUT_AFTER;
+        unreached
+            .retain(|node| history.node(*node).and_then(|seen| seen.unreachable_since_ms).is_some_and(is_long_ago));
+        drop(history);
+        let panicked = self.traffic.lock().ranks().panicked;
+        Troubles {
+            disk: self.core.stores().trouble(),
+            unreached,
+            is_linking: self.core.started().elapsed() < LINKING,
+            archive: self.archiving.troubles(),
+            mirrors: self.mirroring.figures(),
+            panicked,
+            faults: Box::new(self.faults()),
+            work: self.work(),
+            variants: self.variant_users(),
+            left_out: self.entity_types.builds().left_out(),
+        }
+    }
+
+    pub(super) fn faults(&self) -> Faults {
+        let mut unstarted = Vec::new();
+        for region in self.replicas.regions().all().into_iter().filter(|region| region.is_open()) {
+            unstarted.extend(region.unstarted.late().into_iter().filter_map(|tag| self.entity_types.name(tag)));
+        }
+        Faults {
+            missing: self.entity_types.missing().into_iter().take(MISSING_TYPES_MAX).collect_tree(),
+            retired: self.retired_types.clone(),
+            unstarted,
+            https: most_urgent(self.https_chains.lock().values().flatten().filter_map(|der| CertificateState::of(der))),
+            backup: self.backups.failure(),
+            unresolved: self.core.links().cluster().map(|cluster| cluster.unresolved()).unwrap_or_default(),
+            discovery_error: self.core.links().cluster().and_then(|cluster| cluster.discovery_error()),
+        }
+    }
+
+    /// Updates the metrics of the faults. It asks no other node.
+    pub(crate) fn measure_faults(&self) {
+        let faults = self.faults();
+        let programs = self.entity_types.programs();
+        let mut peers = self.core.links().members();
+        peers.retain(|peer| peer.role == Role::Replica && peer.key != self.core.me() && self.core.reaches(peer.key));
+        let has_no_node = |name: &String| {
+            let lacks = |peer| programs.has_heard(peer) && programs.version_of(peer, tag(name)).is_none();
+            faults.missing.contains_key(name) && peers.iter().all(|peer| lacks(peer.key))
+        };
+        let figures = FaultFigures {
+            types: faults.missing.keys().filter(|name| has_no_node(name) && !faults.retired.contains(name)).count(),
+            singletons: faults.unstarted.iter().filter(|name| !has_no_node(name)).count(),
+            has_failed_backup: faults.backup.is_some(),
+            https: faults.https,
+        };
+        set_faults(self.core.system().name(), &figures);
+    }
+
+    /// Returns the open links of this node whose round trip exceeds the advised third of the election timeout.
+    pub(super) fn slow_links(&self) -> Vec<SlowLink> {
+        let Some(topology) = self.core.topology() else { return Vec::new() };
+        let settings = self.core.host().settings();
+        let advised = settings.election_max / 3;
+
+        let mut links = Vec::new();
+        for &to in topology.nodes().keys().filter(|node| self.core.reaches(**node)) {
+            let round_trip = self.core.links().round_trip(to).usual();
+            // The margin spares a cluster that follows the advice exactly.
+            if round_trip > advised + advised / 10 {
+                let round_trip_ms = u32::try_from(round_trip.as_millis()).unwrap_or(u32::MAX);
+                links.push(SlowLink {
+                    to,
+                    round_trip_ms,
+                    is_avoided: round_trip > settings.successor_round_trip_max(),
+                });
+            }
+        }
+        links
+    }
+
+    pub(super) fn work(&self) -> Work {
+        let mut work = Work::default();
+        for meters in self.entity_types.all_meters() {
+            meters.add_work(&mut work);
+        }
+        work
+    }
+}
+
+fn busiest<T>(mut all: Vec<T>, load: impl Fn(&T) -> u64) -> Vec<T> {
+    if all.len() > REPORTED_MAX {
+        all.select_nth_unstable_by_key(REPORTED_MAX, |it| std::cmp::Reverse(load(it)));
+        all.truncate(REPORTED_MAX);
+    }
+    all
+}
+
+fn most_urgent(certificates: impl Iterator<Item = CertificateState>) -> Option<CertificateState> {
+    certificates.min_by_key(|certificate| (!certificate.is_due, certificate.expires))
+}

@@ -1,0 +1,343 @@
+//! The last events of a cluster. A node derives them from what it sees once a second.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use tokio::sync::broadcast::Receiver;
+use tokio::sync::broadcast::error::TryRecvError;
+
+use super::failures::Failures;
+use crate::actor::{DeadLetter, DeadReason};
+use crate::base::{GroupId, NodeId, NodeKey, StableMap, label};
+use crate::ledger::millis;
+use crate::net::Member;
+use crate::node::ops::monitor::Monitoring;
+use crate::node::ops::monitor::protocol::Past;
+use crate::node::ops::monitor::view::Event;
+use crate::node::ops::report::Status;
+use crate::node::ops::report::words::{form, list};
+
+/// The most events in a report.
+const EVENTS_MAX: usize = 100;
+
+/// The most events about deploys.
+const DEPLOY_EVENTS_MAX: usize = 30;
+
+/// Two nodes see the same change within this time.
+const SAME_EVENT_MS: u64 = 3_000;
+
+/// The most events about the dead letters of one node.
+const DEAD_LETTER_EVENTS_MAX: usize = 5;
+
+const LOST: &str = "became unreachable";
+const BACK: &str = "is reachable again";
+
+#[derive(Default)]
+pub(crate) struct History {
+    events: VecDeque<Event>,
+    /// They have their own room, because each deploy causes many other events.
+    deploys: VecDeque<Event>,
+    pub(crate) failures: Failures,
+    /// The last known build of each node.
+    builds: BTreeMap<NodeId, Arc<str>>,
+    nodes: StableMap<NodeKey, Seen>,
+    /// The last known leader of each group.
+    leaders: StableMap<GroupId, NodeKey>,
+    /// The groups at the last look.
+    groups: Vec<GroupId>,
+    /// Only a node with a monitor subscribes, because a subscriber makes each dead letter more expensive.
+    pub(crate) subscription: Option<Receiver<DeadLetter>>,
+    dead_letters: VecDeque<Event>,
+}
+
+/// A node of the cluster, as it was seen last.
+#[derive(Clone)]
+pub(crate) struct Seen {
+    id: NodeId,
+    /// Whether it has joined while this node was ready.
+    has_joined: bool,
+    pub(crate) member: Option<Member>,
+    pub(crate) unreachable_since_ms: Option<u64>,
+}
+
+/// Returns the events of a report, the newest first. The `lasting` ones all stay.
+pub(crate) fn newest_events(mut events: Vec<Event>, lasting: Vec<Event>) -> Vec<Event> {
+    events.sort_by_key(|event| Reverse(event.time_ms));
+    events.truncate(EVENTS_MAX.saturating_sub(lasting.len()));
+    events.extend(lasting);
+    events.sort_by_key(|event| Reverse(event.time_ms));
+    events
+}
+
+/// Adds the events of another process that this one has not seen.
+fn merge(own: &mut VecDeque<Event>, others: &[Event], count_max: usize) {
+    let mut unmatched = own.clone();
+    for event in others.iter().take(count_max) {
+        let is_same = |own: &Event| own.text == event.text && own.time_ms.abs_diff(event.time_ms) <= SAME_EVENT_MS;
+        match unmatched.iter().position(is_same) {
+            Some(position) => drop(unmatched.remove(position)),
+            None => own.push_back(event.clone()),
+        }
+    }
+    own.make_contiguous().sort_by_key(|event| Reverse(event.time_ms));
+    own.truncate(count_max);
+}
+
+impl History {
+    pub(crate) fn deploys(&self) -> Vec<Event> {
+        self.deploys.iter().cloned().collect()
+    }
+
+    pub(crate) fn past(&self) -> Past {
+        let events = self.events().chain(self.failures.events()).collect();
+        Past { events, deploys: self.deploys(), builds: self.builds.clone() }
+    }
+
+    /// Returns the past for the next process of this node. Other nodes get the dead letters only while this one runs.
+    pub(crate) fn last_past(&mut self) -> Past {
+        self.failures.end_until(u64::MAX);
+        let mut events = newest_events(self.events().collect(), self.dead_letters());
+        events.extend(self.failures.events());
+        Past { events, ..self.past() }
+    }
+
+    pub(crate) fn inherit_events(&mut self, past: &Past) {
+        let mut events = past.events.clone();
+        self.failures.take_from(&mut events);
+        merge(&mut self.events, &events, EVENTS_MAX);
+        merge(&mut self.deploys, &past.deploys, DEPLOY_EVENTS_MAX);
+    }
+
+    /// Ends the inherited outages of nodes that are reachable. Their source may not have seen the return of this node yet.
+    pub(crate) fn end_outages(&mut self, now: u64) {
+        let reachable = self.nodes.values().filter(|seen| seen.unreachable_since_ms.is_none());
+        for id in reachable.map(|seen| seen.id.clone()).collect::<Vec<_>>() {
+            let lost = format!("{} {LOST}", label(&id));
+            let back = format!("{} {BACK}", label(&id));
+            let last = self.events.iter().find(|event| event.text == lost || event.text == back);
+            if last.is_some_and(|event| event.text == lost) {
+                self.add(now, Status::Ok, back);
+            }
+        }
+    }
+
+    /// Compares the builds that an earlier process has seen with the present ones.
+    pub(crate) fn inherit_builds(&mut self, now: u64, builds: BTreeMap<NodeId, Arc<str>>) {
+        for (node, before) in builds {
+            if let Some(present) = self.builds.insert(node.clone(), before) {
+                self.see_build(now, &node, present);
+            }
+        }
+    }
+
+    fn see_build(&mut self, now: u64, node: &NodeId, build: Arc<str>) {
+        let Some(before) = self.builds.insert(node.clone(), build.clone()) else { return };
+        if before == build {
+            return;
+        }
+        let subject = format!("{} now runs the build ", label(node));
+        let news = format!("{subject}{} instead of ", label(&build));
+        let last = self.deploys.iter().find(|event| event.text.starts_with(&subject));
+        // Another node has seen this deploy, and has passed its event on.
+        if last.is_some_and(|event| event.text.starts_with(&news)) {
+            return;
+        }
+        self.deploys.truncate(DEPLOY_EVENTS_MAX - 1);
+        self.deploys.push_front(Event { time_ms: now, status: Status::Ok, text: format!("{news}{}", label(&before)) });
+    }
+
+    /// Takes each node of the cluster, with its build if that is known.
+    fn see_builds(&mut self, now: u64, builds: Vec<(&NodeId, Option<Arc<str>>)>) {
+        // A node that has left may return with another build, so the last few are remembered.
+        if self.builds.len() > builds.len() + DEPLOY_EVENTS_MAX {
+            self.builds.retain(|known, _| builds.iter().any(|(node, _)| *node == known));
+        }
+        for (node, build) in builds {
+            let Some(build) = build else { continue };
+            // Some deploys replace nodes by new ones with other names.
+            let is_new = !self.builds.contains_key(node) && self.has_joined(node);
+            if is_new && !self.builds.values().any(|known| *known == build) {
+                let text = format!("{} has joined with the new build {}", label(node), label(&build));
+                merge(&mut self.deploys, &[Event { time_ms: now, status: Status::Ok, text }], DEPLOY_EVENTS_MAX);
+            }
+            self.see_build(now, node, build);
+        }
+    }
+
+    fn has_joined(&self, node: &NodeId) -> bool {
+        self.nodes.values().any(|seen| seen.id == *node && seen.has_joined)
+    }
+
+    pub(crate) fn events(&self) -> impl Iterator<Item = Event> {
+        self.events.iter().cloned()
+    }
+
+    /// Returns the events that the other nodes cannot see themselves.
+    pub(crate) fn own_events(&self, me: &NodeId) -> Vec<Event> {
+        self.dead_letters.iter().cloned().chain(self.failures.events_of(me)).collect()
+    }
+
+    fn dead_letters(&self) -> Vec<Event> {
+        self.dead_letters.iter().cloned().collect()
+    }
+
+    pub(crate) fn node(&self, key: NodeKey) -> Option<&Seen> {
+        self.nodes.get(&key)
+    }
+
+    fn add(&mut self, time_ms: u64, status: Status, text: String) {
+        self.events.truncate(EVENTS_MAX - 1);
+        self.events.push_front(Event { time_ms, status, text });
+    }
+
+    /// Takes each node of the cluster, with its `Member` if it is reachable.
+    fn see_nodes(&mut self, now: u64, is_ready: bool, nodes: Vec<(NodeKey, NodeId, Option<Member>)>) {
+        let mut before = std::mem::take(&mut self.nodes);
+        let (is_first, mut changes) = (before.is_empty(), Vec::new());
+        for (key, id, member) in nodes {
+            let last = before.remove(&key);
+            let since = last.as_ref().and_then(|last| last.unreachable_since_ms);
+            let has_joined = last.as_ref().map_or(!is_first && is_ready, |last| last.has_joined);
+            let change = match (&last, since, &member) {
+                // A node that starts applies admissions of the past.
+                (None, ..) if has_joined => Some((Status::Ok, "has joined the cluster")),
+                (Some(_), None, None) => Some((Status::Degraded, LOST)),
+                (Some(Seen { member: Some(_), .. }), Some(_), Some(_)) => Some((Status::Ok, BACK)),
+                _ => None,
+            };
+            changes.extend(change.map(|(status, change)| (status, format!("{} {change}", label(&id)))));
+            let unreachable_since_ms = member.is_none().then(|| since.unwrap_or(now));
+            self.nodes.insert(
+                key,
+                Seen { id, has_joined, member: member.or(last.and_then(|last| last.member)), unreachable_since_ms },
+            );
+        }
+        for Seen { id, .. } in before.into_values() {
+            self.add(now, Status::Ok, format!("{} has left the cluster", label(&id)));
+        }
+        changes.into_iter().for_each(|(status, text)| self.add(now, status, text));
+    }
+
+    fn see_groups(&mut self, now: u64, groups: Vec<GroupId>) {
+        let mut known = std::mem::replace(&mut self.groups, groups.clone());
+        let new: Vec<_> =
+            groups.into_iter().filter(|it| it.is_child() && !known.is_empty() && !known.contains(it)).collect();
+        for child in new {
+            let parent = known.iter().filter(|it| child.follows(**it)).max_by_key(|it| it.first()).copied();
+            let text =
+                format!("Group {} has split: group {child} has some of its entities", parent.unwrap_or(child.family()));
+            self.add(now, Status::Ok, text);
+            known.push(child);
+        }
+    }
+
+    fn see_leaders(&mut self, now: u64, leaders: Vec<(GroupId, NodeKey)>) {
+        let mut taken = BTreeMap::<NodeKey, Vec<GroupId>>::new();
+        for (group, leader) in leaders {
+            if self.leaders.insert(group, leader).is_some_and(|before| before != leader) {
+                taken.entry(leader).or_default().push(group);
+            }
+        }
+        for (leader, groups) in taken {
+            let Some(Seen { id, .. }) = self.nodes.get(&leader) else { continue };
+            let text =
+                format!("{} leads {} {}", label(id), form(groups.len(), "group", "groups"), list(&groups, "and"));
+            self.add(now, Status::Ok, text);
+        }
+    }
+
+    /// Makes one event of all new dead letters. It names no entity, because ids need a higher role than events.
+    fn see_dead_letters(&mut self, now: u64, me: &NodeId) {
+        let Some(subscription) = &mut self.subscription else { return };
+        let (count, mut last) = (subscription.len(), None);
+        for _ in 0..count {
+            match subscription.try_recv() {
+                Ok(letter) => last = Some(letter),
+                Err(TryRecvError::Lagged(_)) => {}
+                Err(_) => break,
+            }
+        }
+        let Some(DeadLetter { message, reason, .. }) = last else { return };
+        let cause = match reason {
+            DeadReason::Stopped | DeadReason::LeftBehind => "its actor had stopped",
+            DeadReason::NoRoom | DeadReason::Displaced => "there was no room for it",
+            DeadReason::Unavailable => "it could not be delivered",
+            DeadReason::Unknown => "no answer has arrived",
+        };
+        let letters = form(count, "dead letter:", "dead letters, such as");
+        let text = format!("{} had {count} {letters} `{}`, because {cause}", label(me), label(&message));
+        self.dead_letters.truncate(DEAD_LETTER_EVENTS_MAX - 1);
+        self.dead_letters.push_front(Event { time_ms: now, status: Status::Degraded, text });
+    }
+}
+
+impl Monitoring {
+    /// Records the changes since the last call.
+    pub(crate) fn record_history(&self) {
+        let (Some(topology), Some(cluster)) = (self.core.topology(), self.core.links().cluster()) else { return };
+        let member = |key| match key == self.core.me() {
+            true => Some(cluster.me().clone()),
+            false => cluster.member(key).filter(|_| cluster.is_linked(key)),
+        };
+        let nodes = topology.nodes().iter().map(|(key, entry)| (*key, entry.id.clone(), member(*key))).collect();
+        let leader = |group: &GroupId| Some((*group, self.core.router().leader(*group)?.leader.node));
+        let leaders = topology.placements().keys().filter_map(leader).collect();
+        let now = millis(self.core.env().now());
+        let steering = self.entity_types.steering();
+        let builds = topology.nodes().iter().map(|(key, entry)| (&entry.id, steering.build_of(*key))).collect();
+        let is_ready = self.core.readiness().has_been_ready(|| false);
+        let mut history = self.history.lock();
+        if !is_ready {
+            // Until then, the node sees its own start and old decisions. The others have the events of that time.
+            history.groups.clear();
+            history.nodes.retain(|key, _| topology.nodes().contains_key(key));
+        }
+        history.see_nodes(now, is_ready, nodes);
+        history.see_builds(now, builds);
+        history.see_groups(now, topology.placements().keys().copied().collect());
+        history.see_leaders(now, leaders);
+        history.see_dead_letters(now, self.core.id());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_inherits_its_own_outage_ends_it_once() {
+        let member = Member::new("a".into(), 1, "h:1", crate::net::Role::Replica);
+        let seen = |reachable| vec![(member.key, member.id.clone(), reachable)];
+        let mut peer = History::default();
+        peer.see_nodes(1, true, seen(Some(member.clone())));
+        peer.see_nodes(2, true, seen(None));
+        let mut restarted = History::default();
+        restarted.see_nodes(3, false, seen(Some(member.clone())));
+        restarted.inherit_events(&peer.past());
+        restarted.end_outages(3);
+        restarted.end_outages(4);
+        let texts: Vec<_> = restarted.events().map(|event| event.text).collect();
+        assert_eq!(texts, ["a is reachable again", "a became unreachable"]);
+    }
+
+    #[test]
+    fn a_deploy_is_one_event_that_elections_do_not_displace() {
+        let node = NodeId::from("a");
+        let mut peer = History::default();
+        peer.see_build(1, &node, "v1".into());
+        let saved = peer.past();
+        peer.see_build(2, &node, "v2".into());
+        for time_ms in 3..1_000 {
+            peer.add(time_ms, Status::Ok, "b leads group 1".to_owned());
+        }
+        let mut restarted = History::default();
+        restarted.see_build(9_000, &node, "v2".into());
+        restarted.inherit_events(&peer.past());
+        restarted.inherit_events(&peer.past());
+        restarted.inherit_builds(9_000, saved.builds);
+        assert_eq!(restarted.past(), peer.past());
+        let events = newest_events(restarted.events().collect(), restarted.deploys());
+        assert_eq!(events[EVENTS_MAX - 1].text, "a now runs the build v2 instead of v1");
+    }
+}
