@@ -174,6 +174,21 @@ impl Core {
         Some(self.topology()?.nodes().get(&node)?.id.clone())
     }
 
+    /// Returns the name of a node for an error. A node that the cluster has just removed has only its key.
+    pub(super) fn shown_name(&self, node: NodeKey) -> NodeId {
+        self.name_of(node).unwrap_or_else(|| node.to_string().into())
+    }
+
+    /// Returns the nodes of the cluster.
+    pub(super) fn nodes(&self) -> Vec<NodeKey> {
+        self.topology().map(|topology| topology.nodes().keys().copied().collect()).unwrap_or_default()
+    }
+
+    /// Returns the nodes of the cluster that this one [reaches](Self::reaches).
+    pub(super) fn reachable_nodes(&self) -> Vec<NodeKey> {
+        self.nodes().into_iter().filter(|node| self.reaches(*node)).collect()
+    }
+
     /// Returns whether a node is this one, or a member with an open link.
     pub(super) fn reaches(&self, node: NodeKey) -> bool {
         node == self.me() || self.links.reaches(node)

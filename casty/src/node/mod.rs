@@ -1,5 +1,6 @@
 //! Nodes of a cluster.
 
+mod ask;
 mod calls;
 pub(super) mod cluster;
 mod config;

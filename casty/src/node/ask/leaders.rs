@@ -1,0 +1,260 @@
+//! Repeats a question until the leader of each group has answered, through elections and splits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{NoAnswer, Question, ask_nodes};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label};
+use crate::node::core::Core;
+
+/// The pause after a round in which no further group has answered.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// A question that only the leader of a group can answer. It collects the answers itself.
+pub(crate) trait LeaderQuestion: Question {
+    /// Why a node that has answered could not do its part.
+    type Error: Send;
+
+    /// Prepares the next round, and says who gets the question. `next` is the first group without an answer.
+    fn prepare(&mut self, next: GroupId, answered: &Answered) -> Recipients;
+
+    /// Takes the answer of a node, and adds the groups for which it holds. A node that leads nothing adds none.
+    fn take(&mut self, answer: Self::Answer, answered: &mut Answered) -> Result<(), Self::Error>;
+}
+
+/// The groups whose leaders have to answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Groups {
+    /// All groups, including the meta group and those of state machines.
+    All,
+    /// The groups with entities.
+    #[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only an erasure searches these groups"))]
+    Data,
+    /// One group, and all that have split off from it.
+    Family(GroupId),
+}
+
+/// The nodes that get the question in one round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Recipients {
+    /// The node that has announced that it leads this group.
+    LeaderOf(GroupId),
+    /// Each reachable node answers for all groups that it leads.
+    AllNodes,
+}
+
+/// Why some groups have no answer.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unanswered<E> {
+    #[error("this node is in no cluster")]
+    NoCluster,
+    #[error("this node has stopped")]
+    Stopped,
+    /// It has at least one group.
+    #[error("group {} has no leader; try again when it has one", .0[0])]
+    NoLeader(Vec<GroupId>),
+    #[error("{} may lead a group, but {}", label(.0), NoAnswer::EarlierRelease.with_remedy())]
+    EarlierRelease(NodeId),
+    #[error("{node} has failed: {1}", node = label(.0))]
+    Failed(NodeId, E),
+}
+
+/// The groups that have answered.
+#[derive(Debug, Default)]
+pub(crate) struct Answered {
+    ends: BTreeMap<GroupId, Option<u8>>,
+}
+
+impl Answered {
+    /// Adds a group. An answer about entities has the `end` of the group's buckets, read after the work is done. An
+    /// answer about the group itself, such as its log, has none.
+    pub(crate) fn add(&mut self, group: GroupId, end: Option<u8>) {
+        debug_assert!(end.is_none_or(|end| end > group.first()), "group {group} has no bucket");
+        self.ends.insert(group, end);
+    }
+
+    /// Returns whether the answer of a group holds for this one. A parent answers for the children that it gets later.
+    pub(crate) fn covers(&self, group: GroupId) -> bool {
+        let was_part_of = |(parent, end): (&GroupId, &Option<u8>)| group.follows(*parent) && Some(group.first()) < *end;
+        self.ends.contains_key(&group) || self.ends.iter().any(was_part_of)
+    }
+
+    /// Returns the groups that still have to answer, in their order. This is the rule for splits.
+    fn lacking(&self, mut known: BTreeSet<GroupId>) -> Vec<GroupId> {
+        // The rest of the buckets belongs to a child, of which this node may not have heard yet.
+        known.extend(self.ends.iter().filter_map(|(group, end)| group.at((*end)?)));
+        known.into_iter().filter(|group| !self.covers(*group)).collect()
+    }
+}
+
+impl Groups {
+    /// Returns these groups, as far as this node knows them. `None` if it is in no cluster.
+    fn known_to(self, core: &Core) -> Option<BTreeSet<GroupId>> {
+        if let Self::Family(group) = self {
+            return Some([group].into());
+        }
+
+        let topology = core.topology().filter(|topology| !topology.nodes().is_empty())?;
+        let begun = topology.placements().keys().copied().filter(|group| topology.has_begun(*group));
+        Some(begun.filter(|group| matches!(self, Self::All) || group.is_data(topology.families())).collect_tree())
+    }
+}
+
+impl Recipients {
+    fn nodes(self, core: &Core) -> Vec<NodeKey> {
+        match self {
+            Self::LeaderOf(group) => Vec::from_iter(core.router().leader(group).map(|leading| leading.leader.node)),
+            Self::AllNodes => core.reachable_nodes(),
+        }
+    }
+}
+
+/// Asks until all these groups have answered. Gives up when no further group has answered for the time `wait_max`.
+pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
+    core: &Core,
+    groups: Groups,
+    wait_max: Duration,
+    question: &mut Q,
+) -> Result<(), Unanswered<Q::Error>> {
+    let mut answered = Answered::default();
+    let mut last_progress = Instant::now();
+    let mut failure = None;
+    loop {
+        let lacking = answered.lacking(groups.known_to(core).ok_or(Unanswered::NoCluster)?);
+        // The failure of a node does not matter if other nodes have answered for all groups.
+        let Some(&next) = lacking.first() else { return Ok(()) };
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        if core.readiness().stops() {
+            return Err(Unanswered::Stopped);
+        }
+        if last_progress.elapsed() >= wait_max {
+            return Err(Unanswered::NoLeader(lacking));
+        }
+
+        let count_before = answered.ends.len();
+        let nodes = question.prepare(next, &answered).nodes(core);
+        for (node, answer) in ask_nodes(core, nodes, question).await {
+            match answer.map(|answer| question.take(answer, &mut answered)) {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => failure = Some(Unanswered::Failed(core.shown_name(node), error)),
+                Err(NoAnswer::EarlierRelease) => failure = Some(Unanswered::EarlierRelease(core.shown_name(node))),
+                // Its groups elect other leaders, or it answers in a later round.
+                Err(NoAnswer::Unreachable | NoAnswer::Lost | NoAnswer::TimedOut(_)) => {}
+            }
+        }
+
+        if answered.ends.len() > count_before {
+            last_progress = Instant::now();
+        } else if failure.is_none() {
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::BoxFuture;
+
+    use super::*;
+    use crate::base::BUCKETS;
+    use crate::node::links::NodeLinks;
+    use crate::node::peers::Capability;
+    use crate::node::rig::Rig;
+
+    const WAIT: Duration = Duration::from_secs(10);
+
+    /// Returns the group of the first family that begins at a bucket.
+    fn at(first: u8) -> GroupId {
+        GroupId(1).at(first).unwrap()
+    }
+
+    fn lacking(known: &[GroupId], ends: &[(GroupId, Option<u8>)]) -> Vec<GroupId> {
+        Answered { ends: ends.iter().copied().collect() }.lacking(known.iter().copied().collect())
+    }
+
+    #[test]
+    fn a_child_has_to_answer_unless_its_parent_has_answered_before_the_split() {
+        assert_eq!(lacking(&[at(0)], &[(at(0), Some(BUCKETS))]), []);
+        assert_eq!(lacking(&[at(0)], &[(at(0), Some(64))]), [at(64)], "this node has not heard of the split");
+        assert_eq!(lacking(&[at(0)], &[(at(0), Some(64)), (at(64), Some(96))]), [at(96)]);
+        assert_eq!(lacking(&[at(0), at(32), at(64)], &[(at(0), Some(64))]), [at(64)]);
+        assert_eq!(lacking(&[at(0), at(64)], &[(at(64), Some(BUCKETS))]), [at(0)]);
+        assert_eq!(lacking(&[at(0), GroupId(2)], &[(at(0), Some(BUCKETS))]), [GroupId(2)]);
+        assert_eq!(lacking(&[at(0), at(64)], &[(at(0), None)]), [at(64)], "a child has a log of its own");
+    }
+
+    /// The end of the group that answers in a round, if one does, and whether the node fails after that.
+    type Round = (Option<u8>, Result<(), char>);
+
+    /// A node whose rounds take six seconds each.
+    struct Scripted {
+        rounds: std::vec::IntoIter<Round>,
+        group: GroupId,
+    }
+
+    impl Question for Scripted {
+        type Answer = ();
+
+        fn needs(&self) -> Capability {
+            Capability::Polls
+        }
+
+        fn patience(&self) -> Duration {
+            WAIT
+        }
+
+        fn send(&self, _: &NodeLinks, _: NodeKey, _: u64) -> bool {
+            false
+        }
+
+        fn answer_here(&self) -> BoxFuture<'_, ()> {
+            sleep(Duration::from_secs(6)).boxed()
+        }
+    }
+
+    impl LeaderQuestion for Scripted {
+        type Error = char;
+
+        fn prepare(&mut self, next: GroupId, _: &Answered) -> Recipients {
+            self.group = next;
+            Recipients::AllNodes
+        }
+
+        fn take(&mut self, (): (), answered: &mut Answered) -> Result<(), char> {
+            let (end, result) = self.rounds.next().unwrap();
+            if end.is_some() {
+                answered.add(self.group, end);
+            }
+            result
+        }
+    }
+
+    async fn ask(rig: &Rig, rounds: Vec<Round>) -> Result<(), Unanswered<char>> {
+        let mut question = Scripted { rounds: rounds.into_iter(), group: at(0) };
+        ask_leaders(&rig.core, Groups::Family(at(0)), WAIT, &mut question).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_begins_again_with_each_group_that_answers() {
+        let rig = Rig::new(&["a", "b", "c"]).await;
+        let nobody = (None, Ok(()));
+        let half = (Some(64), Ok(()));
+        assert_eq!(ask(&rig, vec![nobody, half, nobody, (Some(BUCKETS), Ok(()))]).await, Ok(()));
+        assert_eq!(ask(&rig, vec![half, nobody, nobody]).await, Err(Unanswered::NoLeader(vec![at(64)])));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failure_or_a_stop_ends_the_question_while_a_group_lacks_its_answer() {
+        let rig = Rig::new(&["a", "b"]).await;
+        assert_eq!(ask(&rig, vec![(Some(BUCKETS), Err('x'))]).await, Ok(()));
+        assert_eq!(ask(&rig, vec![(Some(64), Err('x'))]).await, Err(Unanswered::Failed("a".into(), 'x')));
+
+        rig.core.readiness().begin_to_stop();
+        assert_eq!(ask(&rig, Vec::new()).await, Err(Unanswered::Stopped));
+    }
+}
