@@ -12,10 +12,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::base::{GroupId, NodeKey};
 use crate::entity::EntityTypes;
+use crate::node::ask::{Question, ask_node, ask_nodes};
 use crate::node::cluster::meta::Topology;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
+use crate::node::links::NodeLinks;
 use crate::node::peers::Capability;
 
 /// How long a poll waits for a node that is connected.
@@ -75,7 +77,8 @@ impl Polls {
             }
             let deadline = Instant::now() + POLL_MAX;
             let knows = |node| async move {
-                while self.ask(node, Poll::KnowsType(tag), deadline).await == Some(0) {
+                let question = Polling { polls: self, poll: Poll::KnowsType(tag), deadline };
+                while Instant::now() < deadline && ask_node(&self.core, node, &question).await == Ok(0) {
                     sleep(PERIOD).await;
                 }
             };
@@ -87,9 +90,9 @@ impl Polls {
 
     /// Returns the highest answer of this node and the others.
     pub(crate) async fn highest(&self, poll: Poll) -> u64 {
-        let deadline = Instant::now() + POLL_MAX;
-        let answers = join_all(self.others().into_iter().map(|node| self.ask(node, poll, deadline))).await;
-        answers.into_iter().flatten().fold(self.answer(poll), u64::max)
+        let question = Polling { polls: self, poll, deadline: Instant::now() + POLL_MAX };
+        let answers = ask_nodes(&self.core, self.others(), &question).await;
+        answers.into_iter().filter_map(|(_, answer)| answer.ok()).fold(self.answer(poll), u64::max)
     }
 
     /// Returns whether a group is that of a state machine which no program starts. All reachable nodes must say so, and the
@@ -105,24 +108,40 @@ impl Polls {
         if 2 * voters.iter().filter(is_down).count() > voters.len() {
             return false;
         }
-        let deadline = Instant::now() + POLL_MAX;
-        let reachable = self.others().into_iter().filter(|node| self.core.reaches(*node));
-        let answers = join_all(reachable.map(|node| self.ask(node, poll, deadline))).await;
-        answers.into_iter().all(|answer| answer == Some(0))
+
+        let question = Polling { polls: self, poll, deadline: Instant::now() + POLL_MAX };
+        let answers = ask_nodes(&self.core, self.core.reachable_nodes(), &question).await;
+        answers.into_iter().all(|(_, answer)| answer == Ok(0))
     }
 
     fn others(&self) -> Vec<NodeKey> {
-        let Some(topology) = self.core.topology() else { return Vec::new() };
-        topology.nodes().keys().copied().filter(|node| *node != self.core.me()).collect()
+        self.core.nodes().into_iter().filter(|node| *node != self.core.me()).collect()
+    }
+}
+
+struct Polling<'a> {
+    polls: &'a Polls,
+    poll: Poll,
+    deadline: Instant,
+}
+
+impl Question for Polling<'_> {
+    type Answer = u64;
+
+    fn needs(&self) -> Capability {
+        Capability::Polls
     }
 
-    /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
-    async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
-        let links = self.core.links();
-        if Instant::now() >= deadline || !links.supports(node, Capability::Polls) {
-            return None;
-        }
-        self.core.calls().ask(node, deadline, |id| links.control(node, &ControlMessage::Poll { id, poll })).await.ok()
+    fn patience(&self) -> Duration {
+        self.deadline.duration_since(Instant::now())
+    }
+
+    fn send(&self, links: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        links.control(to, &ControlMessage::Poll { id, poll: self.poll })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, u64> {
+        async { self.polls.answer(self.poll) }.boxed()
     }
 }
 

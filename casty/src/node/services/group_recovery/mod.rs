@@ -8,6 +8,7 @@
 //! If the meta group itself has lost its majority, step 4 comes first, and its log entry contains the decisions of steps 2 and 3.
 
 mod plan;
+mod questions;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -17,25 +18,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
 use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use self::plan::{Plan, evict};
+use self::questions::{Describe, TakeOver};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
 use crate::base::{BUCKETS, GroupId, Level, NodeKey, ThreadRng, label, line};
+use crate::codec::EncodeError;
 use crate::entity::table::encode_split;
 use crate::ledger::millis;
-use crate::net::Member;
+use crate::node::ask::{answer_later, ask_node, ask_nodes};
 use crate::node::cluster::meta::audit::{Act, Change};
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::cluster::proposals::Proposals;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
-use crate::node::peers::Capability;
+use crate::raft::RaftError;
 
 /// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
 const SURVEY_MAX: Duration = Duration::from_secs(10);
@@ -48,6 +50,19 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 /// How soon the node proposes a placement again.
 const PERIOD: Duration = Duration::from_millis(10);
+
+/// Why a node has not become the only voter of a group.
+#[derive(Debug, thiserror::Error)]
+enum TakeOverError {
+    #[error("the cluster has planned other replicas in the meantime")]
+    Replanned,
+    #[error("the node has not opened the group in time")]
+    NotOpen,
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error(transparent)]
+    Raft(#[from] RaftError),
+}
 
 /// Continues groups for a caller on this node, and does the part of this node for any caller.
 pub(crate) struct Recoveries {
@@ -141,25 +156,22 @@ impl Recoveries {
             members.retain(|member| topology.nodes().contains_key(&member.key));
             members
         };
-        let mut asks = Vec::new();
-        for Member { key: node, .. } in reachable() {
-            if node != self.core.me() && links.supports(node, Capability::GroupRecovery) {
-                let send = move |id| links.control(node, &ControlMessage::DescribeReplica { id, group });
-                asks.push(self.core.calls().ask(node, deadline, send).map(move |answer| (node, answer)));
-            }
-        }
+
+        let others = reachable().iter().map(|member| member.key).filter(|node| *node != self.core.me()).collect();
         let mut replicas = BTreeMap::from([(self.core.me(), self.replica_report(group))]);
-        for (node, answer) in join_all(asks).await {
+        for (node, answer) in ask_nodes(&self.core, others, &Describe { recoveries: self, group }).await {
             if let Ok(RecoveryAnswer::Replica(replica)) = answer {
                 replicas.insert(node, replica);
             }
         }
+
         // A member without an answer may have the most recent replica. If it has crashed, gossip notices that before the deadline.
         let silent = || reachable().into_iter().find(|member| !replicas.contains_key(&member.key));
         self.core.wait_until(deadline, || silent().is_none()).await;
         if let Some(member) = silent() {
             return Err(RecoverGroupError::Silent { node: member.id });
         }
+
         let reachable = reachable();
         replicas.retain(|node, _| *node == self.core.me() || reachable.iter().any(|member| member.key == *node));
         Ok(replicas)
@@ -181,10 +193,10 @@ impl Recoveries {
         gone: BTreeSet<NodeKey>,
     ) {
         let recoveries = self.clone();
-        self.core.tasks().spawn(async move {
-            let answer = RecoveryAnswer::TookOver(recoveries.take_over(group, epoch, &gone).await);
-            recoveries.core.links().control(node, &ControlMessage::RecoveryAnswer { id, answer });
-        });
+        let answer = async move {
+            ControlMessage::RecoveryAnswer { id, answer: recoveries.answer_take_over(group, epoch, &gone).await }
+        };
+        answer_later(&self.core, node, answer.boxed());
     }
 
     fn replica_report(&self, group: GroupId) -> ReplicaReport {
@@ -227,37 +239,38 @@ impl Recoveries {
         epoch: u64,
         deadline: Instant,
     ) -> Result<(), RecoverGroupError> {
-        let failed = |why: String| RecoverGroupError::Interrupted { group, why };
-        if plan.node == self.core.me() {
-            return self.take_over(group, epoch, &plan.gone).await.map_err(failed);
-        }
-        let question = |id| ControlMessage::TakeOver { id, group, epoch, gone: plan.gone.clone() };
-        let send = |id| self.core.links().control(plan.node, &question(id));
-        match self.core.calls().ask(plan.node, deadline, send).await {
-            Ok(RecoveryAnswer::TookOver(done)) => done.map_err(failed),
+        let question = TakeOver { recoveries: self, group, epoch, gone: &plan.gone, deadline };
+        match ask_node(&self.core, plan.node, &question).await {
+            Ok(RecoveryAnswer::TookOver(done)) => done.map_err(|why| RecoverGroupError::Interrupted { group, why }),
             _ => Err(interrupted(group, "the node with the most recent replica has not answered")),
         }
     }
 
+    async fn answer_take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> RecoveryAnswer {
+        RecoveryAnswer::TookOver(self.take_over(group, epoch, gone).await.map_err(|error| error.to_string()))
+    }
+
     /// Makes this node the only voter of a group, if the plan of this epoch still holds.
-    async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), String> {
+    async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), TakeOverError> {
         let deadline = Instant::now() + RECOVERY_MAX / 2;
         let commands = match group {
             GroupId::META => self.core.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
             _ => match self.proposals.agree(&Command::Check { group, epoch }, deadline).await {
                 Some(Verdict::Agreed) => Vec::new(),
-                _ => return Err("the cluster has planned other replicas in the meantime".to_owned()),
+                _ => return Err(TakeOverError::Replanned),
             },
         };
+
         // A node without a replica opens the group when it applies the new placement.
         self.core.wait_until(deadline, || self.core.host().group(group).is_some()).await;
-        let open = self.core.host().group(group).ok_or("the node has not opened the group in time")?;
+        let open = self.core.host().group(group).ok_or(TakeOverError::NotOpen)?;
         if open.leadership().borrow().ours.is_some() {
             return Ok(());
         }
+
         tracing::warn!(%group, "an operator continues the group with the replica of this node; acknowledged changes may be lost");
         let commands: Result<Vec<_>, _> = commands.iter().map(|it| crate::codec::encode(it).map(Into::into)).collect();
-        let mut commands = commands.map_err(|error| error.to_string())?;
+        let mut commands = commands?;
         // An old or empty table may still have buckets of groups that run on other nodes.
         let placed =
             self.core.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
@@ -265,6 +278,7 @@ impl Recoveries {
         if end < BUCKETS {
             commands.push(encode_split(end, false));
         }
+
         let voters = open
             .roster()
             .voters
@@ -275,7 +289,8 @@ impl Recoveries {
             .collect();
         // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
         let seen = self.polls.highest(Poll::HighestTerm).await;
-        open.take_over(seen, commands).await.map_err(|error| error.to_string())?;
+        open.take_over(seen, commands).await?;
+
         // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
         if let Some(group) = self.core.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
             self.proposals.agree(&Command::AddGroup { group, voters }, deadline).await;
