@@ -17,8 +17,13 @@ pub(crate) trait LeaderQuestion: Question {
     /// Why a node that has answered could not do its part.
     type Error: Send;
 
-    /// Prepares the next round, and says who gets the question. `next` is the first group without an answer.
-    fn prepare(&mut self, next: GroupId, answered: &Answered) -> Recipients;
+    /// Whether a leader may work for longer than the wait for leaders. The time of its rounds then does not count.
+    const TAKES_LONG: bool = false;
+
+    /// Prepares the next round, and says who gets the question. It is given the first group without an answer.
+    fn prepare(&mut self, _next: GroupId) -> Recipients {
+        Recipients::AllNodes
+    }
 
     /// Takes the answer of a node, and adds the groups for which it holds. A node that leads nothing adds none.
     fn take(&mut self, answer: Self::Answer, answered: &mut Answered) -> Result<(), Self::Error>;
@@ -76,7 +81,7 @@ impl Answered {
     }
 
     /// Returns whether the answer of a group holds for this one. A parent answers for the children that it gets later.
-    pub(crate) fn covers(&self, group: GroupId) -> bool {
+    fn covers(&self, group: GroupId) -> bool {
         let was_part_of = |(parent, end): (&GroupId, &Option<u8>)| group.follows(*parent) && Some(group.first()) < *end;
         self.ends.contains_key(&group) || self.ends.iter().any(was_part_of)
     }
@@ -119,7 +124,7 @@ pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
     question: &mut Q,
 ) -> Result<(), Unanswered<Q::Error>> {
     let mut answered = Answered::default();
-    let mut last_progress = Instant::now();
+    let mut waited = Duration::ZERO;
     let mut failure = None;
     loop {
         let lacking = answered.lacking(groups.known_to(core).ok_or(Unanswered::NoCluster)?);
@@ -131,12 +136,13 @@ pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
         if core.readiness().stops() {
             return Err(Unanswered::Stopped);
         }
-        if last_progress.elapsed() >= wait_max {
+        if waited >= wait_max {
             return Err(Unanswered::NoLeader(lacking));
         }
 
+        let begun = Instant::now();
         let count_before = answered.ends.len();
-        let nodes = question.prepare(next, &answered).nodes(core);
+        let nodes = question.prepare(next).nodes(core);
         for (node, answer) in ask_nodes(core, nodes, question).await {
             match answer.map(|answer| question.take(answer, &mut answered)) {
                 Ok(Ok(())) => {}
@@ -148,9 +154,10 @@ pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
         }
 
         if answered.ends.len() > count_before {
-            last_progress = Instant::now();
+            waited = Duration::ZERO;
         } else if failure.is_none() {
             sleep(PAUSE).await;
+            waited += if Q::TAKES_LONG { PAUSE } else { begun.elapsed() };
         }
     }
 }
@@ -192,12 +199,12 @@ mod tests {
     type Round = (Option<u8>, Result<(), char>);
 
     /// A node whose rounds take six seconds each.
-    struct Scripted {
+    struct Scripted<const LONG: bool> {
         rounds: std::vec::IntoIter<Round>,
         group: GroupId,
     }
 
-    impl Question for Scripted {
+    impl<const LONG: bool> Question for Scripted<LONG> {
         type Answer = ();
 
         fn needs(&self) -> Capability {
@@ -217,10 +224,11 @@ mod tests {
         }
     }
 
-    impl LeaderQuestion for Scripted {
+    impl<const LONG: bool> LeaderQuestion for Scripted<LONG> {
         type Error = char;
+        const TAKES_LONG: bool = LONG;
 
-        fn prepare(&mut self, next: GroupId, _: &Answered) -> Recipients {
+        fn prepare(&mut self, next: GroupId) -> Recipients {
             self.group = next;
             Recipients::AllNodes
         }
@@ -235,7 +243,7 @@ mod tests {
     }
 
     async fn ask(rig: &Rig, rounds: Vec<Round>) -> Result<(), Unanswered<char>> {
-        let mut question = Scripted { rounds: rounds.into_iter(), group: at(0) };
+        let mut question = Scripted::<false> { rounds: rounds.into_iter(), group: at(0) };
         ask_leaders(&rig.core, Groups::Family(at(0)), WAIT, &mut question).await
     }
 
@@ -246,6 +254,14 @@ mod tests {
         let half = (Some(64), Ok(()));
         assert_eq!(ask(&rig, vec![nobody, half, nobody, (Some(BUCKETS), Ok(()))]).await, Ok(()));
         assert_eq!(ask(&rig, vec![half, nobody, nobody]).await, Err(Unanswered::NoLeader(vec![at(64)])));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn long_work_is_repeated_if_its_leader_is_deposed() {
+        let rig = Rig::new(&["a", "b"]).await;
+        let rounds = vec![(None, Ok(())), (None, Ok(())), (Some(BUCKETS), Ok(()))];
+        let mut question = Scripted::<true> { rounds: rounds.into_iter(), group: at(0) };
+        assert_eq!(ask_leaders(&rig.core, Groups::Family(at(0)), WAIT, &mut question).await, Ok(()));
     }
 
     #[tokio::test(start_paused = true)]

@@ -18,7 +18,7 @@ use super::control::ControlMessage;
 use super::core::Core;
 use super::links::NodeLinks;
 use super::peers::Capability;
-use crate::base::NodeKey;
+use crate::base::{NodeKey, line};
 
 /// A question to a node.
 pub(crate) trait Question: Send + Sync {
@@ -62,6 +62,11 @@ impl NoAnswer {
         format!("{self}; {remedy}")
     }
 }
+
+/// A failure as a node has put it into its answer. Released frames have only the sentence, which nobody may parse.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", line(.0))]
+pub(crate) struct ReportedError(pub(crate) String);
 
 /// Fails if a question that needs this capability cannot be sent to a node now.
 pub(crate) fn check_node(core: &Core, node: NodeKey, needs: Capability) -> Result<(), NoAnswer> {

@@ -74,5 +74,7 @@ async fn a_compaction_names_a_node_that_cannot_take_part() {
 
     let earlier = Cluster::start_with(2, |config| config.level_newest(0)).await;
     eventually(DEADLINE, "the nodes know each other", || earlier.node(0).members().len() == 2).await;
-    assert!(earlier.node(0).compact_logs().await.unwrap_err().to_string().contains("runs casty 0.1.0"));
+    assert!(
+        earlier.node(0).compact_logs().await.unwrap_err().to_string().contains("earlier release of casty; upgrade it")
+    );
 }

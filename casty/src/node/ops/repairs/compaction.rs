@@ -9,23 +9,25 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, join_all, try_join_all};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
-use crate::node::calls::CallError;
+use crate::node::ask::{
+    Answered, Groups, LeaderQuestion, NoAnswer, Question, ReportedError, Unanswered, answer_later, ask_all_nodes,
+    ask_leaders, check_node,
+};
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
+use crate::node::links::NodeLinks;
 use crate::node::peers::Capability;
 use crate::node::services::polls::Polls;
+use crate::raft::RaftError;
 
 /// How long a node may take to purge its logs.
 const PURGE_MAX: Duration = Duration::from_secs(300);
 
 /// How long the caller waits for a group without a leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
-
-/// How often the caller looks whether a group has a leader.
-const PERIOD: Duration = Duration::from_millis(100);
 
 /// The number of groups that a node purges at a time. Each needs a snapshot.
 const GROUPS_AT_ONCE: usize = 4;
@@ -59,6 +61,15 @@ pub enum CompactError {
     },
 }
 
+/// Why a node has not purged its own logs.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PurgeError {
+    #[error("{}; try again", line(.0))]
+    Raft(#[from] RaftError),
+    #[error("it takes longer than {PURGE_MAX:?}; try again")]
+    TooSlow,
+}
+
 /// Purges the logs of the cluster for a caller on this node, and those of this node for any caller.
 pub(crate) struct Compaction {
     core: Arc<Core>,
@@ -86,75 +97,66 @@ impl Compaction {
 
     /// Returns an index for each group that includes all entries that were committed before.
     async fn committed_indexes(&self) -> Result<Indexes, CompactError> {
-        let mut indexes = Indexes::new();
-        let until = Instant::now() + LEADERLESS_MAX;
-        loop {
-            // Without indexes, the nodes purge nothing, and only report.
-            indexes.extend(self.purge_everywhere(&Indexes::new()).await?.into_iter().flatten());
-            let topology = self.core.topology().ok_or(CompactError::NoCluster)?;
-            let is_missing = |group: &GroupId| topology.has_begun(*group) && !indexes.contains_key(group);
-            let missing: Vec<_> = topology.placements().keys().copied().filter(is_missing).collect();
-            if !missing.is_empty() && Instant::now() < until {
-                sleep(PERIOD).await;
-                continue;
-            }
-            for group in missing {
-                // Only its program could take a snapshot of a state machine. Its log has no entities.
-                if !self.polls.is_unstarted_machine(&topology, group).await {
-                    return Err(CompactError::NoLeader { group });
-                }
-            }
-            return Ok(indexes);
+        // Every node has to purge, so it is no use to wait for leaders while one of them cannot.
+        for node in self.core.nodes() {
+            check_node(&self.core, node, Capability::Compaction).map_err(|why| self.failed(node, why.with_remedy()))?;
         }
+
+        let mut question = Purge { compaction: self, through: Indexes::new(), applied: Indexes::new() };
+        let leaderless = match ask_leaders(&self.core, Groups::All, LEADERLESS_MAX, &mut question).await {
+            Ok(()) => Vec::new(),
+            Err(Unanswered::NoLeader(groups)) => groups,
+            Err(Unanswered::NoCluster) => return Err(CompactError::NoCluster),
+            Err(Unanswered::Failed(node, reason)) => return Err(CompactError::Node { node, reason: reason.0 }),
+            Err(Unanswered::EarlierRelease(node)) => {
+                return Err(CompactError::Node { node, reason: NoAnswer::EarlierRelease.with_remedy() });
+            }
+            Err(stopped @ Unanswered::Stopped) => return Err(self.failed(self.core.me(), stopped.to_string())),
+        };
+
+        let topology = self.core.topology().ok_or(CompactError::NoCluster)?;
+        for group in leaderless {
+            // Only its program could take a snapshot of a state machine. Its log has no entities.
+            if !self.polls.is_unstarted_machine(&topology, group).await {
+                return Err(CompactError::NoLeader { group });
+            }
+        }
+        Ok(question.applied)
     }
 
-    async fn purge_everywhere(&self, through: &Indexes) -> Result<Vec<Indexes>, CompactError> {
-        let topology = self.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(CompactError::NoCluster)?;
-        let purges = topology.nodes().iter().map(|(key, entry)| {
-            let failed = |reason| CompactError::Node { node: entry.id.clone(), reason };
-            self.purge_on(*key, through).map(move |purged| purged.map_err(failed)).boxed()
-        });
-        try_join_all(purges.collect::<Vec<_>>()).await
+    async fn purge_everywhere(&self, through: &Indexes) -> Result<(), CompactError> {
+        let question = Purge { compaction: self, through: through.clone(), applied: Indexes::new() };
+        for (node, answer) in ask_all_nodes(&self.core, &question).await {
+            let purged = answer.map_err(|why| self.failed(node, why.with_remedy()))?;
+            purged.map_err(|reason| self.failed(node, reason))?;
+        }
+        Ok(())
     }
 
-    async fn purge_on(&self, node: NodeKey, through: &Indexes) -> Purged {
-        if node == self.core.me() {
-            return self.purge(through).await;
-        }
-        let links = self.core.links();
-        if links.reaches(node) && !links.supports(node, Capability::Compaction) {
-            return Err("it runs casty 0.1.0; upgrade it".to_owned());
-        }
-        let send =
-            |id| links.reaches(node) && links.control(node, &ControlMessage::Purge { id, through: through.clone() });
-        // The node answers by itself after `PURGE_MAX`.
-        let deadline = Instant::now() + PURGE_MAX + PURGE_MAX / 10;
-        match self.core.calls().ask::<Purged>(node, deadline, send).await {
-            Ok(purged) => purged,
-            Err(CallError::TimedOut) => Err("its answer has not arrived; try again".to_owned()),
-            Err(_) => Err("it is unreachable; start it, or remove it with `casty remove`".to_owned()),
-        }
+    fn failed(&self, node: NodeKey, reason: String) -> CompactError {
+        CompactError::Node { node: self.core.shown_name(node), reason }
     }
 
     /// Purges the logs of this node for another one.
     pub(crate) fn purge_for(self: &Arc<Self>, node: NodeKey, id: u64, through: Indexes) {
         let compaction = self.clone();
-        self.core.tasks().spawn(async move {
-            let purged = compaction.purge(&through).await;
-            compaction.core.links().control(node, &ControlMessage::Purged { id, purged });
-        });
+        let answer = async move { ControlMessage::Purged { id, purged: compaction.answer(&through).await } };
+        answer_later(&self.core, node, answer.boxed());
+    }
+
+    async fn answer(&self, through: &Indexes) -> Purged {
+        self.purge(through).await.map_err(|error| error.to_string())
     }
 
     /// Purges the logs of this node.
-    pub(super) async fn purge(&self, through: &Indexes) -> Purged {
+    pub(super) async fn purge(&self, through: &Indexes) -> Result<Indexes, PurgeError> {
         let groups = self.core.host().groups();
         let all = async {
             for some in groups.chunks(GROUPS_AT_ONCE) {
                 let purges = some.iter().filter_map(|group| Some(group.purge(*through.get(&group.id())?)));
-                try_join_all(purges.collect::<Vec<_>>())
-                    .await
-                    .map_err(|error| format!("{}; try again", line(&error)))?;
+                try_join_all(purges.collect::<Vec<_>>()).await?;
             }
+
             let applied = groups.iter().cloned().map(|group| async move {
                 let leader = group.leadership().borrow().ours?;
                 // A leader that was deposed may lack committed entries.
@@ -163,13 +165,56 @@ impl Compaction {
             });
             Ok(join_all(applied.collect::<Vec<_>>()).await.into_iter().flatten().collect())
         };
-        timeout(PURGE_MAX, all).await.unwrap_or_else(|_| Err(format!("it takes longer than {PURGE_MAX:?}; try again")))
+        timeout(PURGE_MAX, all).await.unwrap_or(Err(PurgeError::TooSlow))
+    }
+}
+
+/// Asks a node to purge its logs, and to say how far the groups that it leads have come.
+struct Purge<'a> {
+    compaction: &'a Compaction,
+    /// Without indexes, a node only reports.
+    through: Indexes,
+    /// The answers of the leaders so far.
+    applied: Indexes,
+}
+
+impl Question for Purge<'_> {
+    type Answer = Purged;
+
+    fn needs(&self) -> Capability {
+        Capability::Compaction
+    }
+
+    fn patience(&self) -> Duration {
+        // The node answers by itself after `PURGE_MAX`.
+        PURGE_MAX + PURGE_MAX / 10
+    }
+
+    fn send(&self, links: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        links.control(to, &ControlMessage::Purge { id, through: self.through.clone() })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Purged> {
+        self.compaction.answer(&self.through).boxed()
+    }
+}
+
+impl LeaderQuestion for Purge<'_> {
+    type Error = ReportedError;
+
+    fn take(&mut self, purged: Purged, answered: &mut Answered) -> Result<(), ReportedError> {
+        for (group, index) in purged.map_err(ReportedError)? {
+            self.applied.insert(group, index);
+            answered.add(group, None);
+        }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use tokio::task::JoinHandle;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::net::wire::Kind;

@@ -13,17 +13,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
-use tokio::time::Instant;
+use futures_util::future::BoxFuture;
 
 #[cfg(feature = "sim")]
 pub(crate) use self::tasks::samples;
 pub(crate) use self::tasks::{Outcome, Task};
-use super::compaction::{CompactError, Compaction};
+use super::compaction::Compaction;
 use crate::base::{NodeId, NodeKey, label, line};
+use crate::entity::table::Hits;
+use crate::node::ask::{NoAnswer, Question, answer_later, ask_all_nodes, ask_node};
 use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
+use crate::node::links::NodeLinks;
 use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::archive::Archiving;
 use crate::node::peers::Capability;
@@ -51,59 +53,74 @@ impl Erasure {
 
     /// Purges all logs, and has each node rewrite its files. Returns these nodes.
     pub(crate) async fn compact(&self) -> Result<Vec<NodeId>, MonitorError> {
-        let failed = |node: &NodeId, why: String| {
-            MonitorError::Unavailable(format!("cannot compact the files of {}: {}", label(node), line(&why)))
-        };
-        let of_logs = |error: CompactError| MonitorError::Unavailable(error.to_string());
-        for (node, outcome) in self.ask(self.nodes(), &Task::DropReplies).await {
-            outcome.map_err(|why| failed(&node, why))?;
+        for (node, answer) in ask_all_nodes(&self.core, &Assignment::new(self, Task::DropReplies)).await {
+            self.check(node, answer)?;
         }
-        let through = self.compaction.compact_through(self.archiving.catch_up().boxed()).await.map_err(of_logs)?;
-        let task = Task::Rewrite(through);
+
+        let through = self.compaction.compact_through(self.archiving.catch_up().boxed()).await;
+        let through = through.map_err(|error| MonitorError::Unavailable(error.to_string()))?;
+
+        let rewrite = Assignment::new(self, Task::Rewrite(through));
         let mut nodes = Vec::new();
         // The writes of a node wait at the end of its rewrite. One node at a time leaves each group its majority.
-        for (key, node) in self.nodes() {
-            self.ask_one(key, &task).await.map_err(|why| failed(&node, why))?;
-            nodes.push(node);
+        for node in self.core.nodes() {
+            self.check(node, ask_node(&self.core, node, &rewrite).await)?;
+            nodes.push(self.core.shown_name(node));
         }
         nodes.sort();
         Ok(nodes)
     }
 
-    fn nodes(&self) -> Vec<(NodeKey, NodeId)> {
-        let Some(topology) = self.core.topology() else { return Vec::new() };
-        topology.nodes().iter().map(|(key, entry)| (*key, entry.id.clone())).collect()
-    }
-
-    async fn ask(&self, nodes: Vec<(NodeKey, NodeId)>, task: &Task) -> Vec<(NodeId, Outcome)> {
-        let asks: Vec<_> = nodes.iter().map(|(key, _)| self.ask_one(*key, task)).collect();
-        let outcomes = join_all(asks).await;
-        nodes.into_iter().map(|(_, node)| node).zip(outcomes).collect()
-    }
-
-    fn ask_one<'a>(&'a self, node: NodeKey, task: &'a Task) -> BoxFuture<'a, Outcome> {
-        async move {
-            if node == self.core.me() {
-                return self.run(task).await;
-            }
-            let links = self.core.links();
-            if links.reaches(node) && !links.supports(node, Capability::Erasure) {
-                return Err("it runs an earlier release of casty; upgrade it".to_owned());
-            }
-            let send =
-                |id| links.reaches(node) && links.control(node, &ControlMessage::Erasure { id, task: task.clone() });
-            let answer = self.core.calls().ask(node, Instant::now() + task.patience() + ANSWER_TIME, send).await;
-            answer.unwrap_or_else(|_| Err("it is unreachable; start it, or remove it with `casty remove`".to_owned()))
-        }
-        .boxed()
+    /// Fails unless a node has done its part in the compaction of the files.
+    fn check(&self, node: NodeKey, answer: Result<Outcome, NoAnswer>) -> Result<(), MonitorError> {
+        let why = match answer {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(why)) => why,
+            Err(why) => why.with_remedy(),
+        };
+        let node = self.core.shown_name(node);
+        Err(MonitorError::Unavailable(format!("cannot compact the files of {}: {}", label(&node), line(&why))))
     }
 
     /// Runs a task for another node.
     pub(crate) fn run_for(self: &Arc<Self>, node: NodeKey, id: u64, task: Task) {
         let erasure = self.clone();
-        self.core.tasks().spawn(async move {
-            let outcome = erasure.run(&task).await;
-            erasure.core.links().control(node, &ControlMessage::ErasureDone { id, outcome });
-        });
+        let answer = async move { ControlMessage::ErasureDone { id, outcome: erasure.run(&task).await } };
+        answer_later(&self.core, node, answer.boxed());
+    }
+}
+
+/// Asks a node to run a task.
+struct Assignment<'a> {
+    erasure: &'a Erasure,
+    task: Task,
+    /// The result of a search so far.
+    #[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only `export` has the search"))]
+    hits: Hits,
+}
+
+impl<'a> Assignment<'a> {
+    fn new(erasure: &'a Erasure, task: Task) -> Self {
+        Self { erasure, task, hits: Hits::default() }
+    }
+}
+
+impl Question for Assignment<'_> {
+    type Answer = Outcome;
+
+    fn needs(&self) -> Capability {
+        Capability::Erasure
+    }
+
+    fn patience(&self) -> Duration {
+        self.task.patience() + ANSWER_TIME
+    }
+
+    fn send(&self, links: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        links.control(to, &ControlMessage::Erasure { id, task: self.task.clone() })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Outcome> {
+        self.erasure.run(&self.task).boxed()
     }
 }

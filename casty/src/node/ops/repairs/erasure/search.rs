@@ -1,52 +1,43 @@
 //! Searches the tables of all groups, each on its leader.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::tasks::Done;
-use super::{Erasure, Task};
-use crate::base::{label, line};
+use super::{Assignment, Erasure, Outcome, Task};
 use crate::entity::table::{Hits, Subject};
+use crate::node::ask::{Answered, Groups, LeaderQuestion, ReportedError, ask_leaders};
 use crate::node::ops::report::MonitorError;
 
-/// How often a search asks for the groups whose leaders have changed, and the pause before it does.
-const ROUNDS: usize = 20;
-const PAUSE: Duration = Duration::from_millis(500);
+/// How long a search waits for a group without a leader.
+const ELECTION_WAIT: Duration = Duration::from_secs(10);
 
 impl Erasure {
     /// Returns the remains of the subject. Fails unless each group was searched.
     pub(crate) async fn search(&self, subject: &Subject) -> Result<Hits, MonitorError> {
-        let mut all = Done::default();
-        let mut why = String::new();
-        for _ in 0..ROUNDS {
-            let task = Task::Search { subject: subject.clone(), except: all.searched.keys().copied().collect() };
-            let mut nodes = self.nodes();
-            nodes.retain(|(key, _)| self.core.reaches(*key));
-            let mut failure = None;
-            for (node, outcome) in self.ask(nodes, &task).await {
-                match outcome {
-                    Ok(done) => {
-                        all.searched.extend(done.searched);
-                        for (holder, (rows, until)) in done.hits.0 {
-                            all.hits.add(subject, holder, rows, until);
-                        }
-                    }
-                    Err(why) => failure = Some(format!("cannot search on {}: {}", label(&node), line(&why))),
-                }
-            }
-            let stopped = || MonitorError::Unavailable("cannot search: this node is in no cluster".to_owned());
-            let topology = self.core.topology().ok_or_else(stopped)?;
-            let mut groups: Vec<_> = topology.placements().keys().copied().collect();
-            groups.retain(|group| group.is_data(topology.families()));
-            // The topology may lack the child of a group that has just split.
-            groups.extend(all.searched.iter().filter_map(|(group, end)| group.at(*end)));
-            groups.retain(|group| !all.searched.contains_key(group));
-            let Some(group) = groups.first() else { return Ok(all.hits) };
-            if let Some(failure) = failure {
-                return Err(MonitorError::Unavailable(failure));
-            }
-            why = format!("cannot search group {group}: it has no leader; try again when it has one");
-            tokio::time::sleep(PAUSE).await;
+        let mut search = Assignment::new(self, Task::Search { subject: subject.clone(), except: BTreeSet::new() });
+        match ask_leaders(&self.core, Groups::Data, ELECTION_WAIT, &mut search).await {
+            Ok(()) => Ok(search.hits),
+            Err(why) => Err(MonitorError::Unavailable(format!("cannot search all groups: {why}"))),
         }
-        Err(MonitorError::Unavailable(why))
+    }
+}
+
+impl LeaderQuestion for Assignment<'_> {
+    type Error = ReportedError;
+    const TAKES_LONG: bool = true;
+
+    fn take(&mut self, outcome: Outcome, answered: &mut Answered) -> Result<(), ReportedError> {
+        let Task::Search { subject, except } = &mut self.task else { unreachable!("other tasks go to all nodes") };
+        let done = outcome.map_err(ReportedError)?;
+
+        for (group, end) in done.searched {
+            answered.add(group, Some(end));
+            // A second search would count its rows twice.
+            except.insert(group);
+        }
+        for (holder, (rows, until)) in done.hits.0 {
+            self.hits.add(subject, holder, rows, until);
+        }
+        Ok(())
     }
 }

@@ -55,8 +55,8 @@ impl Task {
     }
 }
 
-/// A data group that this node leads.
-struct Led {
+/// The replies in a data group that this node leads.
+struct StoredReplies {
     group: Arc<Group>,
     table: SharedState,
     /// The requests whose replies should go, and are still stored.
@@ -80,20 +80,20 @@ impl Erasure {
     }
 
     /// Has the groups of this node end their unused sessions, until the present replies about the subject are gone or the time is over.
-    async fn drop_replies(&self, subject: Option<&Subject>, except: &BTreeSet<GroupId>) -> Vec<Led> {
+    async fn drop_replies(&self, subject: Option<&Subject>, except: &BTreeSet<GroupId>) -> Vec<StoredReplies> {
         let mut all = Vec::new();
         for group in self.core.host().groups() {
             let Some(table) = self.replicas.table(group.id()) else { continue };
             let Some(leader) = group.leadership().borrow().ours else { continue };
             // A leader that was deposed may lack committed entries.
             if !except.contains(&group.id()) && group.confirm(leader).await.is_ok() {
-                all.push(Led { replies: table.replies_about(subject), group, table });
+                all.push(StoredReplies { replies: table.replies_about(subject), group, table });
             }
         }
         let deadline = Instant::now() + REPLY_WAIT;
-        while all.iter().any(|led| !led.replies.is_empty()) && Instant::now() < deadline {
+        while all.iter().any(|stored| !stored.replies.is_empty()) && Instant::now() < deadline {
             sleep(PERIOD).await;
-            for Led { group, table, replies } in &mut all {
+            for StoredReplies { group, table, replies } in &mut all {
                 replies.retain(|request| table.lock().sessions().recorded(*request).is_some());
                 if !replies.is_empty()
                     && let Some(region) = self.replicas.regions().get(group.id())
@@ -107,7 +107,7 @@ impl Erasure {
 
     async fn search_here(&self, subject: &Subject, except: &BTreeSet<GroupId>) -> io::Result<Done> {
         let mut done = Done::default();
-        for Led { group, table, replies } in self.drop_replies(Some(subject), except).await {
+        for StoredReplies { group, table, replies } in self.drop_replies(Some(subject), except).await {
             let Some(leader) = group.leadership().borrow().ours else { continue };
             let wanted = subject.clone();
             let mut hits = done.hits.clone();
