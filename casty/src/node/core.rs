@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::calls::Calls;
 use super::cluster::meta::{Agreed, Topology};
@@ -157,6 +157,13 @@ impl Core {
     /// Returns the level of the cluster, as far as this node knows.
     pub(super) fn level(&self) -> u16 {
         self.topology().map_or(0, |topology| topology.level().number)
+    }
+
+    /// Waits until the cluster has a level. Returns `false` if that takes longer than `wait_max`.
+    pub(super) async fn wait_for_level(&self, level: u16, wait_max: Duration) -> bool {
+        let mut decisions = self.watch_topology();
+        let risen = decisions.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= level));
+        timeout(wait_max, risen).await.is_ok_and(|risen| risen.is_ok())
     }
 
     /// Notes that the cluster is about to rise to this level.

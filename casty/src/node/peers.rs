@@ -50,6 +50,10 @@ pub(crate) enum Capability {
     Troubles,
     /// The search for the remains of an entity, and the rewrite of files.
     Erasure,
+    /// The orders for the archiver.
+    Archive,
+    /// The questions about a mirror.
+    Mirrors,
     /// The question of a monitor about the notices of a node.
     Notices,
 }
@@ -63,7 +67,7 @@ impl Capability {
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
             CallCounts => crate::base::Level::CALL_COUNTS,
-            Builds | Troubles | Erasure => 3,
+            Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices => 4,
         }
     }

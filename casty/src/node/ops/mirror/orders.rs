@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{BoxFuture, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::feeder::{Led, Request};
 use super::status::Obstacle;
@@ -15,7 +15,12 @@ use super::{MirrorError, Mirroring, RefusedRow};
 use crate::base::{GroupId, Level, NodeKey, label};
 use crate::entity::table::encode_mirror_step;
 use crate::entity::table::mirrors::{Action, MirrorStep};
+use crate::node::ask::{
+    self, Answered, Groups, LeaderQuestion, Recipients, Unanswered, answer_later, ask_leaders, ask_nodes,
+};
 use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
+use crate::node::peers::Capability;
 
 /// How long a group may take for an order of an operator.
 const MIRROR_ORDER_WAIT_MAX: Duration = Duration::from_secs(20);
@@ -25,9 +30,6 @@ const CATCH_UP_PERIOD: Duration = Duration::from_secs(600);
 
 /// How long the answer of a node may be under way.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
-
-/// How soon a group is asked again whose leader is unknown or not ready.
-const ASK_PERIOD: Duration = Duration::from_millis(50);
 
 /// The most refused rows that a group lists.
 const REFUSED_ROWS_MAX: usize = 256;
@@ -87,73 +89,56 @@ impl Mirroring {
     pub(super) async fn order(&self, mirror: &str, order: Order) -> Result<Vec<Answer>, MirrorError> {
         let families =
             self.core.router().families().ok_or_else(|| unavailable(mirror, "this node is in no cluster"))?;
-        let of_family = |family| async move {
-            let mut answers = Vec::new();
-            let mut next = Some(GroupId(family));
-            while let Some(group) = next {
-                let (answer, end) = self.order_group(mirror, group, order).await?;
-                answers.push(answer);
-                next = group.at(end);
-            }
-            Ok(answers)
-        };
-        let orders: Vec<_> = (1..=families).map(|family| of_family(family).boxed()).collect();
+        // The caller of `caught_up` has a timeout of its own.
+        let wait_max = if let Order::CatchUp(_) = order { Duration::MAX } else { MIRROR_ORDER_WAIT_MAX };
+        tokio::select! {
+            biased;
+            () = self.core.readiness().stopping() => return Err(unavailable(mirror, "this node has stopped")),
+            has_level = self.core.wait_for_level(Level::MIRRORS, wait_max) => if !has_level {
+                return Err(Obstacle::Level.error(mirror));
+            },
+        }
+
+        // A group that waits for its sink must not hold up the other families.
+        let of_family = |family| self.order_family(mirror, GroupId(family), order, wait_max).boxed();
+        let orders: Vec<_> = (1..=families).map(of_family).collect();
         Ok(try_join_all(orders).await?.concat())
     }
 
-    async fn order_group(&self, mirror: &str, group: GroupId, order: Order) -> Result<(Answer, u8), MirrorError> {
-        let until = Instant::now() + MIRROR_ORDER_WAIT_MAX;
-        loop {
-            if self.core.readiness().stops() {
-                return Err(unavailable(mirror, "this node has stopped"));
+    async fn order_family(
+        &self,
+        mirror: &str,
+        family: GroupId,
+        order: Order,
+        wait_max: Duration,
+    ) -> Result<Vec<Answer>, MirrorError> {
+        let mut asking = Asking::new(self, mirror, Question::Order(family, order));
+        match ask_leaders(&self.core, Groups::Family(family), wait_max, &mut asking).await {
+            Ok(()) => Ok(asking.answers),
+            Err(Unanswered::Failed(_, obstacle)) => Err(obstacle.error(mirror)),
+            Err(Unanswered::NoLeader(groups)) => {
+                let cause = format!("group {} has no leader whose program runs it, or its sink hangs", groups[0]);
+                Err(unavailable(mirror, &cause))
             }
-            let has_level = self.core.level() >= Level::MIRRORS;
-            if has_level
-                && let Some(leading) = self.core.router().leader(group)
-                && let Outcome::Answered { answer, end } =
-                    self.ask(leading.leader.node, mirror, Question::Order(group, order)).await
-            {
-                return match answer {
-                    Answer::Blocked(obstacle) => Err(obstacle.error(mirror)),
-                    answer => Ok((answer, end)),
-                };
-            }
-            if !matches!(order, Order::CatchUp(_)) && Instant::now() >= until {
-                if !has_level {
-                    return Err(Obstacle::Level.error(mirror));
-                }
-                let cause = format!("group {group} has no leader whose program runs it, or its sink hangs");
-                return Err(unavailable(mirror, &cause));
-            }
-            sleep(ASK_PERIOD).await;
+            Err(why) => Err(unavailable(mirror, &why.to_string())),
         }
     }
 
     /// Returns whether no reachable node runs a mirror with another fingerprint.
     pub(super) async fn all_run(&self, mirror: &str, fingerprint: u64) -> bool {
-        let Some(topology) = self.core.topology() else { return false };
-        let nodes = topology.nodes().keys().filter(|node| self.core.reaches(**node));
-        let asks: Vec<_> = nodes.map(|node| self.ask(*node, mirror, Question::Differs(fingerprint)).boxed()).collect();
-        !join_all(asks).await.contains(&Outcome::Differs(true))
-    }
-
-    async fn ask(&self, node: NodeKey, mirror: &str, question: Question) -> Outcome {
-        if node == self.core.me() {
-            return self.answer(mirror, question).await;
+        if self.core.topology().is_none() {
+            return false;
         }
-        let send =
-            |id| self.core.links().control(node, &ControlMessage::Mirror { id, mirror: mirror.into(), question });
-        let deadline = Instant::now() + question.patience() + ANSWER_TIME;
-        self.core.calls().ask(node, deadline, send).await.unwrap_or(Outcome::Again)
+        let asking = Asking::new(self, mirror, Question::Differs(fingerprint));
+        let answers = ask_nodes(&self.core, self.core.reachable_nodes(), &asking).await;
+        !answers.iter().any(|(_, answer)| *answer == Ok(Outcome::Differs(true)))
     }
 
     /// Answers the question of another node.
     pub(crate) fn take_question(self: &Arc<Self>, from: NodeKey, id: u64, mirror: String, question: Question) {
         let mirroring = self.clone();
-        self.core.tasks().spawn(async move {
-            let outcome = mirroring.answer(&mirror, question).await;
-            mirroring.core.links().control(from, &ControlMessage::Mirrored { id, outcome });
-        });
+        let answer = async move { ControlMessage::Mirrored { id, outcome: mirroring.answer(&mirror, question).await } };
+        answer_later(&self.core, from, answer.boxed());
     }
 
     async fn answer(&self, mirror: &str, question: Question) -> Outcome {
@@ -215,6 +200,63 @@ impl Mirroring {
         // The entries of an entity that cannot be decoded have no names.
         rows.dedup();
         Some(rows)
+    }
+}
+
+/// A question about one mirror, with the answers of the groups so far.
+struct Asking<'a> {
+    mirroring: &'a Mirroring,
+    mirror: &'a str,
+    question: Question,
+    answers: Vec<Answer>,
+}
+
+impl<'a> Asking<'a> {
+    fn new(mirroring: &'a Mirroring, mirror: &'a str, question: Question) -> Self {
+        Self { mirroring, mirror, question, answers: Vec::new() }
+    }
+}
+
+impl ask::Question for Asking<'_> {
+    type Answer = Outcome;
+
+    fn needs(&self) -> Capability {
+        Capability::Mirrors
+    }
+
+    fn patience(&self) -> Duration {
+        self.question.patience() + ANSWER_TIME
+    }
+
+    fn send(&self, links: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        links.control(to, &ControlMessage::Mirror { id, mirror: self.mirror.to_owned(), question: self.question })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Outcome> {
+        self.mirroring.answer(self.mirror, self.question).boxed()
+    }
+}
+
+impl LeaderQuestion for Asking<'_> {
+    type Error = Obstacle;
+
+    fn prepare(&mut self, next: GroupId) -> Recipients {
+        let Question::Order(group, _) = &mut self.question else { unreachable!("only orders go to leaders") };
+        *group = next;
+        Recipients::LeaderOf(next)
+    }
+
+    fn take(&mut self, outcome: Outcome, answered: &mut Answered) -> Result<(), Obstacle> {
+        let Question::Order(group, _) = self.question else { unreachable!("only orders go to leaders") };
+        match outcome {
+            Outcome::Answered { answer: Answer::Blocked(obstacle), .. } => return Err(obstacle),
+            Outcome::Answered { answer, end } => {
+                self.answers.push(answer);
+                answered.add(group, Some(end));
+            }
+            Outcome::Again | Outcome::Differs(_) => {}
+        }
+        Ok(())
     }
 }
 

@@ -245,7 +245,7 @@ impl Archiver {
             node.note_failure(job, &fault);
         }
         if let Fault::Store(_) = fault {
-            schedule.waiting.answer(&Err(fault.to_string()));
+            schedule.waiting.answer(&Err(Arc::new(fault)));
         }
     }
 

@@ -4,14 +4,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::Archiving;
-use crate::base::{GroupId, Level, NodeKey, label, line};
+use super::fault::Fault;
+use crate::base::{GroupId, Level, NodeKey, label};
+use crate::node::ask::{
+    Answered, Groups, LeaderQuestion, Question, Recipients, ReportedError, Unanswered, answer_later, ask_leaders,
+};
 use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
 use crate::node::ops::report::MonitorError;
+use crate::node::peers::Capability;
 use crate::storage::archive::Point;
 
 /// The most orders that wait for one job.
@@ -39,7 +47,7 @@ pub(crate) enum Order {
 /// The result of an order, or why it has failed. `None` if the node is not the archiver.
 pub(crate) type Outcome = Option<Result<Point, String>>;
 
-pub(super) type Reply = oneshot::Sender<Result<Point, String>>;
+pub(super) type Reply = oneshot::Sender<Result<Point, Arc<Fault>>>;
 
 /// The orders for one job. Each needs a run that begins after it.
 #[derive(Default)]
@@ -66,7 +74,7 @@ impl Waiting {
         self.running.append(&mut self.later);
     }
 
-    pub(super) fn answer(&mut self, result: &Result<Point, String>) {
+    pub(super) fn answer(&mut self, result: &Result<Point, Arc<Fault>>) {
         for reply in self.running.drain(..) {
             // The operator may have stopped waiting.
             let _ = reply.send(result.clone());
@@ -87,30 +95,18 @@ impl Archiving {
             return Err(MonitorError::Refused(self.lacks_setting()));
         }
         self.check_level().await?;
-        let until = Instant::now() + POINT_WAIT_MAX;
-        while Instant::now() < until && !self.core.readiness().stops() {
-            let outcome = match self.core.router().leader(GroupId::META).map(|leading| leading.leader.node) {
-                Some(node) if node == self.core.me() => self.carry_out(order).await,
-                Some(node) => {
-                    let send = |id| self.core.links().control(node, &ControlMessage::Archive { id, order });
-                    let deadline = Instant::now() + order.patience() + POINT_WAIT_MAX;
-                    self.core.calls().ask::<Outcome>(node, deadline, send).await.ok().flatten()
-                }
-                None => None,
-            };
-            if let Some(result) = outcome {
-                return result.map_err(|why| MonitorError::Unavailable(line(&why).to_string()));
-            }
-            sleep(self.core.host().settings().heartbeat).await;
+
+        let mut asking = Asking { archiving: self, order, point: None };
+        let asked = ask_leaders(&self.core, Groups::Family(GroupId::META), POINT_WAIT_MAX, &mut asking).await;
+        if let Err(Unanswered::Failed(_, why)) = asked {
+            return Err(MonitorError::Unavailable(why.to_string()));
         }
-        Err(MonitorError::Unavailable("cannot reach the node that writes the archive; see `casty status`".to_owned()))
+        let why = "cannot reach the node that writes the archive; see `casty status`";
+        asking.point.ok_or_else(|| MonitorError::Unavailable(why.to_owned()))
     }
 
     pub(super) async fn check_level(&self) -> Result<(), MonitorError> {
-        let mut decisions = self.core.watch_topology();
-        let risen =
-            decisions.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::ARCHIVE));
-        if !timeout(FIRST_RISE, risen).await.is_ok_and(|risen| risen.is_ok()) {
+        if !self.core.wait_for_level(Level::ARCHIVE, FIRST_RISE).await {
             let why = "cannot use the archive before the cluster has the level of casty 0.1.3; finish the upgrade";
             return Err(MonitorError::Refused(why.to_owned()));
         }
@@ -120,10 +116,8 @@ impl Archiving {
     /// Carries out the order of another node.
     pub(crate) fn take_order(self: &Arc<Self>, from: NodeKey, id: u64, order: Order) {
         let archiving = self.clone();
-        self.core.tasks().spawn(async move {
-            let outcome = archiving.carry_out(order).await;
-            archiving.core.links().control(from, &ControlMessage::Archived { id, outcome });
-        });
+        let answer = async move { ControlMessage::Archived { id, outcome: archiving.carry_out(order).await } };
+        answer_later(&self.core, from, answer.boxed());
     }
 
     async fn carry_out(&self, order: Order) -> Outcome {
@@ -133,7 +127,8 @@ impl Archiving {
         let (reply, result) = oneshot::channel();
         self.orders.lock().as_ref()?.try_send((order, reply)).ok()?;
         match timeout(order.patience(), result).await {
-            Ok(result) => result.ok(),
+            // An archiver that ends drops its orders, and the next one gets them again.
+            Ok(result) => Some(result.ok()?.map_err(|fault| fault.to_string())),
             Err(_) => {
                 let awaited = if self.awaits_leaders.load(Ordering::Relaxed) {
                     "a group has no leader that answers in time; see `casty status`, and try again"
@@ -152,5 +147,48 @@ impl Archiving {
 
     pub(super) fn lacks_setting(&self) -> String {
         format!("cannot use the archive: {} lacks the setting `archive`; set it on all nodes", label(self.core.id()))
+    }
+}
+
+/// An order on its way to the archiver, and its result.
+struct Asking<'a> {
+    archiving: &'a Archiving,
+    order: Order,
+    point: Option<Point>,
+}
+
+impl Question for Asking<'_> {
+    type Answer = Outcome;
+
+    fn needs(&self) -> Capability {
+        Capability::Archive
+    }
+
+    fn patience(&self) -> Duration {
+        self.order.patience() + POINT_WAIT_MAX
+    }
+
+    fn send(&self, links: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        links.control(to, &ControlMessage::Archive { id, order: self.order })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Outcome> {
+        self.archiving.carry_out(self.order).boxed()
+    }
+}
+
+impl LeaderQuestion for Asking<'_> {
+    type Error = ReportedError;
+
+    fn prepare(&mut self, meta: GroupId) -> Recipients {
+        Recipients::LeaderOf(meta)
+    }
+
+    fn take(&mut self, outcome: Outcome, answered: &mut Answered) -> Result<(), ReportedError> {
+        if let Some(result) = outcome {
+            self.point = Some(result.map_err(ReportedError)?);
+            answered.add(GroupId::META, None);
+        }
+        Ok(())
     }
 }
