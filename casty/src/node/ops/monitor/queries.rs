@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::Monitoring;
@@ -12,6 +14,8 @@ use crate::base::{GroupId, NodeKey};
 use crate::ledger::millis;
 use crate::net::Lane;
 use crate::net::wire::Kind;
+use crate::node::ask::{self, NoAnswer, ask_node, ask_nodes};
+use crate::node::links::NodeLinks;
 use crate::node::ops::restore::backup::news::BackupNews;
 use crate::node::peers::Capability;
 
@@ -22,30 +26,37 @@ pub(super) const VITALS_MAX: Duration = Duration::from_millis(500);
 const CATCH_UP_PERIOD: Duration = Duration::from_millis(2);
 
 impl Monitoring {
-    /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
-    pub(crate) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {
-        if node == self.core.me() {
-            return Some(self.answer(question));
-        }
-        if !self.core.links().supports(node, Capability::Queries) {
-            return None;
-        }
-        let send = |id| self.send_query(node, &Query::Ask { id, question });
-        self.core.calls().ask(node, Instant::now() + patience, send).await.ok()
+    /// Asks a node, which may be this one.
+    pub(crate) async fn query(
+        &self,
+        node: NodeKey,
+        question: Question,
+        patience: Duration,
+    ) -> Result<Answer, NoAnswer> {
+        ask_node(&self.core, node, &Asking { queries: self, question, patience }).await
+    }
+
+    /// Asks these nodes at the same time, and returns the answers that have arrived.
+    pub(crate) async fn query_each(
+        &self,
+        nodes: Vec<NodeKey>,
+        question: Question,
+        patience: Duration,
+    ) -> Vec<(NodeKey, Answer)> {
+        let answers = ask_nodes(&self.core, nodes, &Asking { queries: self, question, patience }).await;
+        answers.into_iter().filter_map(|(node, answer)| Some((node, answer.ok()?))).collect()
     }
 
     /// Returns the vitals of a node, with its concerns and troubles if its release has them.
     pub(super) async fn vitals_of(&self, node: NodeKey) -> Option<Vitals> {
-        let question = match () {
-            () if self.core.links().supports(node, Capability::Notices) => Question::Notices,
-            () if self.core.links().supports(node, Capability::Troubles) => Question::Troubles,
-            () if self.core.links().supports(node, Capability::Concerns) => Question::Concerns,
-            () => Question::Vitals,
-        };
+        let newest_first = [Question::Notices, Question::Troubles, Question::Concerns];
+        let known = newest_first.into_iter().find(|question| self.core.links().supports(node, question.needs()));
+        let question = known.unwrap_or(Question::Vitals);
         // A distant node gets more time, but one that is too slow for its cluster must not hold up the report.
         let round_trip = self.core.links().round_trip(node).usual();
         let patience = VITALS_MAX + round_trip.min(self.core.host().settings().election_max);
-        let (vitals, concerns, troubles) = match self.query(node, question, patience).await? {
+
+        let (vitals, concerns, troubles) = match self.query(node, question, patience).await.ok()? {
             Answer::Vitals(vitals) => return Some(*vitals),
             Answer::Concerns(vitals, concerns) => (vitals, concerns, Troubles::default()),
             Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
@@ -54,6 +65,7 @@ impl Monitoring {
             }
             Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) | Answer::Past { .. } => return None,
         };
+
         self.backups.hear(BackupNews { last: concerns.backup.clone(), failure: troubles.faults.backup.clone() });
         Some(Vitals { concerns: Some(*concerns), troubles, ..*vitals })
     }
@@ -135,5 +147,31 @@ impl Monitoring {
             sleep(CATCH_UP_PERIOD).await;
         }
         true
+    }
+}
+
+struct Asking<'a> {
+    queries: &'a Monitoring,
+    question: Question,
+    patience: Duration,
+}
+
+impl ask::Question for Asking<'_> {
+    type Answer = Answer;
+
+    fn needs(&self) -> Capability {
+        self.question.needs()
+    }
+
+    fn patience(&self) -> Duration {
+        self.patience
+    }
+
+    fn send(&self, _: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        self.queries.send_query(to, &Query::Ask { id, question: self.question.clone() })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Answer> {
+        async { self.queries.answer(self.question.clone()) }.boxed()
     }
 }

@@ -6,11 +6,11 @@ use tokio::time::Instant;
 
 use super::Repairs;
 use crate::base::{Level, NodeKey, label};
+use crate::node::ask::NoAnswer;
 use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::meta::{Command, Stay};
 use crate::node::ops::monitor::protocol::{Answer, Question};
 use crate::node::ops::report::{MonitorError, unknown_node};
-use crate::node::peers::Capability;
 
 /// How long a node may take to say whether it leaves.
 const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
@@ -34,8 +34,8 @@ impl Repairs {
             "no other node could take over its replicas; start one first"
         } else {
             match self.monitoring.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
-                Some(Answer::Leaves(true)) => return Ok(()),
-                None if self.core.links().supports(key, Capability::Queries) => {
+                Ok(Answer::Leaves(true)) => return Ok(()),
+                Err(NoAnswer::Unreachable | NoAnswer::Lost | NoAnswer::TimedOut(_)) => {
                     return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
                 }
                 _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",

@@ -114,7 +114,7 @@ impl Monitoring {
             let asks: Vec<_> = nodes.iter().map(|node| self.query(source, question(node), patience).boxed()).collect();
             let answers = join_all(asks).await;
             for (node, answer) in nodes.iter().zip(answers) {
-                if let Some(Answer::Chart(samples)) = answer {
+                if let Ok(Answer::Chart(samples)) = answer {
                     self.charts.lock().inherit(node, samples, millis(self.core.env().now()));
                 }
             }
@@ -128,7 +128,7 @@ impl Monitoring {
             let charted = self.core.topology()?.nodes().values().map(|entry| entry.id.clone()).collect();
             return Some(Offer { node, uptime_ms: 0, past: Past::default(), charted });
         }
-        match self.query(node, Question::Past, PAST_STEP_MAX).await? {
+        match self.query(node, Question::Past, PAST_STEP_MAX).await.ok()? {
             Answer::Past { uptime_ms, past, charted } => Some(Offer { node, uptime_ms, past, charted }),
             _ => None,
         }

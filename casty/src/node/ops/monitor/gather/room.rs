@@ -3,8 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use crate::base::{NodeKey, StableMap};
@@ -61,13 +59,12 @@ impl Monitoring {
             nodes.sort_unstable();
             nodes.dedup();
             disks.retain(|node, _| nodes.contains(node));
-            let asks: Vec<_> = nodes.iter().map(|node| self.query(*node, Question::Vitals, PATIENCE).boxed()).collect();
-            for (node, answer) in nodes.iter().zip(join_all(asks).await) {
-                let Some(Answer::Vitals(vitals)) = answer else { continue };
+            for (node, answer) in self.query_each(nodes, Question::Vitals, PATIENCE).await {
+                let Answer::Vitals(vitals) = answer else { continue };
                 // A disk that is closed or cannot be measured has no figures either, but it has been synced.
                 let has_synced = vitals.details.sync_time.counts.iter().any(|count| *count > 0);
-                if vitals.details.disk.is_some() || !has_synced && !disks.contains_key(node) {
-                    disks.insert(*node, vitals.details.disk);
+                if vitals.details.disk.is_some() || !has_synced && !disks.contains_key(&node) {
+                    disks.insert(node, vitals.details.disk);
                 }
             }
 

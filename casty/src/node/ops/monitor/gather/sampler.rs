@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use tokio::time::Instant;
 
 use crate::base::{NodeId, Tally};
@@ -108,11 +107,11 @@ impl Monitoring {
         let links = self.core.links();
         let others = links.members().into_iter().filter(|member| member.key != self.core.me());
         let others = others.filter(|member| links.supports(member.key, Capability::Concerns));
-        let question = Question::Chart { node, after_ms };
-        let ask = |key| self.query(key, question.clone(), EARLIER_CHART_MAX).boxed();
         // A few nodes are enough, unless all of them have restarted too.
-        let answers = futures_util::future::join_all(others.take(4).map(|it| ask(it.key)).collect::<Vec<_>>()).await;
-        let charts = answers.into_iter().filter_map(|answer| match answer? {
+        let few = others.take(4).map(|member| member.key).collect();
+        let answers = self.query_each(few, Question::Chart { node, after_ms }, EARLIER_CHART_MAX).await;
+
+        let charts = answers.into_iter().filter_map(|(_, answer)| match answer {
             Answer::Chart(samples) => Some(samples),
             _ => None,
         });

@@ -19,7 +19,6 @@ use crate::ledger::millis;
 use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::monitor::protocol::{Answer, Question, Ranks};
 use crate::node::ops::monitor::queries::VITALS_MAX;
-use crate::node::peers::Capability;
 
 /// How long a report waits for a count that is under way.
 const COUNT_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -160,10 +159,7 @@ impl Monitoring {
 
     /// Returns the ranks of a node, and the time that they cover.
     async fn ranks_of(&self, node: NodeKey) -> Option<(Ranks, u64)> {
-        if !self.core.links().supports(node, Capability::Concerns) {
-            return None;
-        }
-        let Answer::Ranks { mut ranks, span_ms } = self.query(node, Question::Ranks, VITALS_MAX).await? else {
+        let Ok(Answer::Ranks { mut ranks, span_ms }) = self.query(node, Question::Ranks, VITALS_MAX).await else {
             return None;
         };
         ranks.panicked = self.vitals_of(node).await?.troubles.panicked;

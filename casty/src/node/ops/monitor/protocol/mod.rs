@@ -14,6 +14,7 @@ use super::view::{Event, Sample};
 use crate::base::NodeId;
 use crate::entity::ranking::{Ranked, Ranking};
 use crate::node::ops::restore::backup::BackupReport;
+use crate::node::peers::Capability;
 
 /// The content of a frame of the kind [`Kind::QUERY`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +54,18 @@ pub(crate) enum Question {
     Past,
     /// Asks for the vitals, the concerns, the troubles and the notices. Level 4.
     Notices,
+}
+
+impl Question {
+    /// Returns the capability of the releases that understand it.
+    pub(crate) fn needs(&self) -> Capability {
+        match self {
+            Self::Vitals | Self::Leave => Capability::Queries,
+            Self::Concerns | Self::Ranks | Self::Chart { .. } => Capability::Concerns,
+            Self::Troubles | Self::Past => Capability::Troubles,
+            Self::Notices => Capability::Notices,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

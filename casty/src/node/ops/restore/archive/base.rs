@@ -72,7 +72,7 @@ async fn write(round: Round, upload: Upload, point: oneshot::Receiver<Point>, ke
     let upload = Mutex::new(upload);
     // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
     let copies: Vec<_> =
-        round.survey.leaders.iter().map(|(node, groups)| copy(&round, *node, groups, &upload).boxed()).collect();
+        round.participants.leaders.iter().map(|(node, groups)| copy(&round, *node, groups, &upload).boxed()).collect();
     try_join_all(copies).await?;
     let upload = upload.into_inner();
     let bytes = upload.bytes();

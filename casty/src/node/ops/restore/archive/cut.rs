@@ -51,8 +51,8 @@ impl Cutter {
     pub(super) async fn cut(&mut self, Writer { node, settings, .. }: &Writer) -> Result<Moment, Fault> {
         node.set_awaits_leaders(true);
         let round = Round::begin(&node.backups, &self.left_out).await?;
-        self.left_out.clone_from(&round.survey.left_out);
-        let limit = self.limit(round.survey.round_trip).min(node.core.host().settings().election_max);
+        self.left_out.clone_from(&round.participants.left_out);
+        let limit = self.limit(round.participants.round_trip).min(node.core.host().settings().election_max);
         let begun = Instant::now();
         // After a failure, nobody knows how long the gates were closed.
         self.rest(begun, limit, settings.pace.rest);
@@ -67,7 +67,7 @@ impl Cutter {
         self.failures = 0;
         // Only the leader of the meta group is sure to have applied the decisions up to the cut.
         let leads_meta =
-            round.survey.leaders.get(&node.core.me()).is_some_and(|groups| groups.contains(&GroupId::META));
+            round.participants.leaders.get(&node.core.me()).is_some_and(|groups| groups.contains(&GroupId::META));
         let topology = node.core.topology().filter(|_| leads_meta).ok_or(Fault::Replaced)?;
         round.check_groups(&topology)?;
         node.set_awaits_leaders(false);
@@ -89,7 +89,7 @@ impl Cutter {
 pub(super) fn positions_in(answers: Vec<Answer>, round: &Round) -> Result<(Positions, Duration), Fault> {
     let mut all = Vec::new();
     let mut held = Duration::ZERO;
-    for (node, answer) in round.survey.leaders.keys().zip(answers) {
+    for (node, answer) in round.participants.leaders.keys().zip(answers) {
         let Answer::Ends { ends, held_micros } = answer else { return Err(round.unexpected(*node).into()) };
         all.extend(ends);
         held = held.max(Duration::from_micros(held_micros));

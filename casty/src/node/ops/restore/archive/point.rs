@@ -123,8 +123,13 @@ impl Moment {
 
     /// Returns the leader of a group, and its other replicas that this node reaches.
     fn replicas(&self, Writer { node, .. }: &Writer, group: GroupId) -> Vec<NodeKey> {
-        let leader =
-            self.round.survey.leaders.iter().find(|(_, groups)| groups.contains(&group)).map(|(leader, _)| *leader);
+        let leader = self
+            .round
+            .participants
+            .leaders
+            .iter()
+            .find(|(_, groups)| groups.contains(&group))
+            .map(|(leader, _)| *leader);
         let holders = node.core.topology().and_then(|it| Some(it.placements().get(&group)?.holders()));
         let others = holders.into_iter().flatten().filter(|other| Some(*other) != leader && node.core.reaches(*other));
         leader.into_iter().chain(others).collect()

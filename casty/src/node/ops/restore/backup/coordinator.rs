@@ -85,11 +85,11 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     async fn run(self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
-        self.report(|progress| progress.groups = self.round.survey.leaders.values().map(Vec::len).sum());
+        self.report(|progress| progress.groups = self.round.participants.leaders.values().map(Vec::len).sum());
         let (time, pause) = self.freeze(timeouts).await?;
         // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
         let copies: Vec<_> =
-            self.round.survey.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
+            self.round.participants.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
         try_join_all(copies).await?;
         self.finish(time, pause).await
     }
@@ -98,14 +98,15 @@ impl Attempt<'_> {
     async fn freeze(&self, timeouts: u32) -> Result<(SystemTime, Duration), ClusterBackupError> {
         let hold = |groups: &[GroupId]| Step::Hold { groups: groups.to_vec(), timeouts };
         let held = self.round.ask_all(hold, self.backups.core.host().settings().election_max * timeouts).await?;
-        if let Some((node, _)) = self.round.survey.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held))
+        if let Some((node, _)) =
+            self.round.participants.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held))
         {
             return Err(self.round.unexpected(*node));
         }
         let time = rounded(self.backups.core.env().now());
         let mut pause = Duration::ZERO;
         for (node, answer) in
-            self.round.survey.leaders.keys().zip(self.round.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?)
+            self.round.participants.leaders.keys().zip(self.round.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?)
         {
             let Answer::Continued { held_micros } = answer else { return Err(self.round.unexpected(*node)) };
             pause = pause.max(Duration::from_micros(held_micros));
@@ -168,7 +169,7 @@ impl Attempt<'_> {
         let meta = meta
             .map_err(|why| self.round.interrupted(backups.core.me(), &format!("cannot read the meta group: {why}")))?;
         let groups = self.round.check_groups(&meta.topology)?;
-        let is_left_out = |group| self.round.survey.left_out.contains(&group);
+        let is_left_out = |group| self.round.participants.left_out.contains(&group);
         let backup = ClusterBackup {
             pause,
             ..ClusterBackup::of(backups.core.system().name(), time, groups, &meta, &is_left_out)

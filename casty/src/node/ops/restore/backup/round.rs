@@ -1,4 +1,6 @@
 //! The questions of one attempt to the leaders of all groups: for a backup, or for a point or a base of the archive.
+//!
+//! All steps of an attempt must reach the same leaders. So it does not follow elections and splits, and fails instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,9 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{Backups, ClusterBackupError, HOLD_TIMEOUTS_MAX};
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
-use crate::node::calls::CallError;
+use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::node::ask::{NoAnswer, Question, ask_node, check_node, send_and_wait};
 use crate::node::cluster::meta::Topology;
+use crate::node::links::NodeLinks;
 use crate::node::peers::Capability;
 
 /// How long an attempt waits for a group without a leader, in election timeouts.
@@ -30,11 +33,11 @@ type Leaders = BTreeMap<NodeKey, Vec<GroupId>>;
 pub(crate) struct Round {
     backups: Arc<Backups>,
     number: u64,
-    pub(crate) survey: Survey,
+    pub(crate) participants: Participants,
 }
 
 #[derive(Default)]
-pub(crate) struct Survey {
+pub(crate) struct Participants {
     pub(crate) leaders: Leaders,
     /// The groups of the state machines that no program starts. Only a program can take a snapshot of its machine.
     pub(crate) left_out: BTreeSet<GroupId>,
@@ -49,8 +52,8 @@ impl Round {
         left_out: &BTreeSet<GroupId>,
     ) -> Result<Self, ClusterBackupError> {
         let number = backups.core.first_number() + backups.attempts.fetch_add(1, Ordering::Relaxed);
-        let mut round = Self { backups: backups.clone(), number, survey: Survey::default() };
-        round.survey = round.find_leaders(left_out).await?;
+        let mut round = Self { backups: backups.clone(), number, participants: Participants::default() };
+        round.participants = round.find_leaders(left_out).await?;
         Ok(round)
     }
 
@@ -61,8 +64,8 @@ impl Round {
 
     /// Fails unless the attempt has asked for exactly the groups of this topology. Returns their number.
     pub(crate) fn check_groups(&self, topology: &Topology) -> Result<usize, ClusterBackupError> {
-        let groups = &groups_of(topology) - &self.survey.left_out;
-        if groups != self.survey.leaders.values().flatten().copied().collect_tree() {
+        let groups = &groups_of(topology) - &self.participants.left_out;
+        if groups != self.participants.leaders.values().flatten().copied().collect_tree() {
             return Err(
                 self.interrupted(self.backups.core.me(), "a group has split, or a state machine has begun meanwhile")
             );
@@ -89,13 +92,13 @@ impl Round {
 
     /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed. It does not wait for
     /// the state machines that were `left_out` before.
-    async fn find_leaders(&self, left_out: &BTreeSet<GroupId>) -> Result<Survey, ClusterBackupError> {
+    async fn find_leaders(&self, left_out: &BTreeSet<GroupId>) -> Result<Participants, ClusterBackupError> {
         let backups = &self.backups;
         let settings = backups.core.host().settings();
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
-        let is_older = |node: &NodeKey| {
-            backups.core.links().reaches(*node) && !backups.core.links().supports(*node, Capability::Backup)
-        };
+        let is_older =
+            |node: &NodeKey| check_node(&backups.core, *node, Capability::Backup) == Err(NoAnswer::EarlierRelease);
+
         while !backups.core.readiness().stops() {
             let topology =
                 backups.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
@@ -103,6 +106,7 @@ impl Round {
             let mut leaders = Leaders::new();
             let begun = Instant::now();
             let mut round_trip = Duration::ZERO;
+
             let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
             let asked =
                 topology.nodes().keys().filter(|node| backups.core.links().supports(**node, Capability::Backup));
@@ -118,15 +122,17 @@ impl Round {
                 }
             }
             if missing.is_empty() {
-                return Ok(Survey { leaders, left_out: missing, round_trip });
+                return Ok(Participants { leaders, left_out: missing, round_trip });
             }
+
             let leader_of = |group: &GroupId| {
                 let announced = backups.core.router().leader(*group).map(|leading| leading.leader);
                 Some(announced.or_else(|| backups.core.host().group(*group)?.status().leader)?.node)
             };
             if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
-                return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
+                return Err(ClusterBackupError::OlderNode { node: self.backups.core.shown_name(node) });
             }
+
             // A program that has just started gets all this time to start its state machines.
             if Instant::now() >= until || missing.is_subset(left_out) {
                 for &group in &missing {
@@ -134,7 +140,7 @@ impl Round {
                         return Err(ClusterBackupError::NoLeader { group });
                     }
                 }
-                return Ok(Survey { leaders, left_out: missing, round_trip });
+                return Ok(Participants { leaders, left_out: missing, round_trip });
             }
             sleep(settings.heartbeat).await;
         }
@@ -148,7 +154,7 @@ impl Round {
         within: Duration,
     ) -> Result<Vec<Answer>, ClusterBackupError> {
         let asks: Vec<_> =
-            self.survey.leaders.iter().map(|(node, groups)| self.ask(*node, step(groups), within)).collect();
+            self.participants.leaders.iter().map(|(node, groups)| self.ask(*node, step(groups), within)).collect();
         try_join_all(asks).await
     }
 
@@ -161,41 +167,69 @@ impl Round {
     ) -> BoxFuture<'_, Result<Answer, ClusterBackupError>> {
         async move {
             let core = &self.backups.core;
-            let question = |id| BackupMessage::Ask { attempt: self.number, id, step };
-            let send = |id| core.reaches(node) && self.backups.send(node, &question(id));
+            let question = Asking { round: self, step, within };
             let answer = tokio::select! {
                 biased;
                 () = core.readiness().stopping() => return Err(ClusterBackupError::Stopped),
-                answer = core.calls().ask(node, Instant::now() + within, send) => answer,
+                answer = ask_node(core, node, &question) => answer,
             };
             match answer {
                 Ok(Answer::Failed(reason)) => Err(self.interrupted(node, &reason)),
                 Ok(answer) => Ok(answer),
-                Err(CallError::TimedOut) => {
-                    Err(self.interrupted(node, &format!("it has not answered within {within:?}")))
-                }
-                Err(_) => Err(self.interrupted(node, "it is unreachable")),
+                Err(why) => Err(self.interrupted(node, &why.to_string())),
             }
         }
         .boxed()
     }
 
     pub(crate) fn interrupted(&self, node: NodeKey, reason: &str) -> ClusterBackupError {
-        ClusterBackupError::Interrupted { node: self.name_of(node), reason: reason.to_owned() }
+        ClusterBackupError::Interrupted { node: self.backups.core.shown_name(node), reason: reason.to_owned() }
     }
 
     pub(crate) fn unexpected(&self, node: NodeKey) -> ClusterBackupError {
         self.interrupted(node, "its answer does not fit the question")
     }
+}
 
-    fn name_of(&self, node: NodeKey) -> NodeId {
-        self.backups.core.name_of(node).unwrap_or_else(|| node.to_string().into())
+/// One step of an attempt.
+struct Asking<'a> {
+    round: &'a Round,
+    step: Step,
+    within: Duration,
+}
+
+impl Question for Asking<'_> {
+    type Answer = Answer;
+
+    fn needs(&self) -> Capability {
+        Capability::Backup
+    }
+
+    fn patience(&self) -> Duration {
+        self.within
+    }
+
+    fn send(&self, _: &NodeLinks, to: NodeKey, id: u64) -> bool {
+        let Round { backups, number, .. } = self.round;
+        // Stopped groups must not wait for a node that gossip has given up.
+        backups.core.reaches(to)
+            && backups.send(to, &BackupMessage::Ask { attempt: *number, id, step: self.step.clone() })
+    }
+
+    fn answer_here(&self) -> BoxFuture<'_, Answer> {
+        // The part of this node is a task too, and answers with a message.
+        let core = &self.round.backups.core;
+        async move {
+            let answer = send_and_wait(core, core.me(), self).await;
+            answer.unwrap_or_else(|why| Answer::Failed(why.to_string()))
+        }
+        .boxed()
     }
 }
 
 impl Drop for Round {
     fn drop(&mut self) {
-        for node in self.survey.leaders.keys() {
+        for node in self.participants.leaders.keys() {
             self.backups.send(*node, &BackupMessage::End { attempt: self.number });
         }
     }
