@@ -215,12 +215,12 @@ impl Core {
         self.meta_leading().is_some_and(|leading| leading.open)
     }
 
-    /// Begins work that uses a disk.
+    /// Begins work that reads or writes the store or a file, on a thread that may block.
     pub(super) fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'static, io::Result<T>> {
-        if self.host.settings().snapshot_threads {
+        if self.env().handler_threads().is_some() {
             spawn_blocking(work).map(|done| done?).boxed()
         } else {
             // A simulation runs everything on one thread.

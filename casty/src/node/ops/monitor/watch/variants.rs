@@ -1,16 +1,17 @@
 //! Counts the entities that use a variant which the program of some node lacks.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 use super::versions::Counted;
-use crate::base::{BoxError, line};
+use crate::base::line;
 use crate::entity::table::{SharedState, VariantUsers};
+use crate::node::core::Core;
 use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::monitor::protocol::vitals::NodeVariants;
 use crate::state::Variants;
@@ -72,10 +73,10 @@ impl Monitoring {
     fn count_users(&self, counter: Counter, own: u32, count: &Arc<Mutex<Count>>) {
         let wanted = Arc::downgrade(count);
         let may_change = counter.variants.versions().any(|version| version <= own);
-        let has_threads = self.core.env().handler_threads().is_some();
+        let core = self.core.clone();
         self.core.tasks().spawn(async move {
             let began = Instant::now();
-            let users = counter.count(has_threads, || wanted.strong_count() > 0).await;
+            let users = counter.count(&core, || wanted.strong_count() > 0).await;
             let Some(count) = wanted.upgrade() else { return };
             let mut count = count.lock();
             if may_change || users.is_err() {
@@ -98,7 +99,7 @@ struct Counter {
 
 impl Counter {
     /// Reads the entities page by page, as long as the result `is_wanted`.
-    async fn count(&self, has_threads: bool, is_wanted: impl Fn() -> bool) -> Result<VariantUsers, BoxError> {
+    async fn count(&self, core: &Core, is_wanted: impl Fn() -> bool) -> io::Result<VariantUsers> {
         let mut users = VariantUsers::default();
         let mut next = Some(Vec::new());
         while let Some(from) = next
@@ -107,7 +108,7 @@ impl Counter {
             let Self { table, entity_type, variants } = self.clone();
             let page =
                 move || table.add_variant_users(entity_type, &variants, from, &mut users).map(|next| (users, next));
-            (users, next) = if has_threads { spawn_blocking(page).await?? } else { page()? };
+            (users, next) = core.on_disk(move || page().map_err(io::Error::other)).await?;
         }
         Ok(users)
     }

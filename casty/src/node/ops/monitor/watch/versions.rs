@@ -1,11 +1,9 @@
 //! A node's report on its program, and on the versions in the groups that it leads.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use tokio::task::spawn_blocking;
 
 use crate::base::{CollectTree, GroupId, line, stable_hash};
 use crate::codec::{encode, tag};
@@ -84,7 +82,7 @@ impl Monitoring {
         let result = Arc::new(OnceLock::new());
         let wanted = Arc::downgrade(&result);
         let table = table.clone();
-        let has_threads = self.core.env().handler_threads().is_some();
+        let core = self.core.clone();
         self.core.tasks().spawn(async move {
             let mut counts = VersionCounts::new();
             let mut next = Some(Vec::new());
@@ -92,7 +90,8 @@ impl Monitoring {
                 if wanted.strong_count() == 0 {
                     return;
                 }
-                match count_page(table.clone(), counted.entity_type, from, has_threads).await {
+                let table = table.clone();
+match core.on_disk(move || table.count_versions(counted.entity_type, from)).await {
                     Ok((page, more)) => {
                         for (version, count) in page {
                             *counts.entry(version).or_default() += count;
@@ -111,14 +110,4 @@ impl Monitoring {
         });
         result
     }
-}
-
-async fn count_page(
-    table: SharedState,
-    entity_type: u32,
-    from: Vec<u8>,
-    has_threads: bool,
-) -> io::Result<(VersionCounts, Option<Vec<u8>>)> {
-    let count = move || table.count_versions(entity_type, from);
-    if has_threads { spawn_blocking(count).await? } else { count() }
 }

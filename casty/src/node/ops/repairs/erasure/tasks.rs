@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Erasure;
@@ -112,7 +111,7 @@ impl Erasure {
             let wanted = subject.clone();
             let mut hits = done.hits.clone();
             let search = move || table.find_remains(&wanted, &mut hits).map(|()| (hits, table.end()));
-            let (hits, end) = self.blocking(search).await?;
+            let (hits, end) = self.core.on_disk(search).await?;
             // The rows of a replica that no longer leads may have been replaced or removed during the search.
             if group.confirm(leader).await.is_err() {
                 continue;
@@ -128,7 +127,7 @@ impl Erasure {
 
     async fn rewrite(&self, through: &Indexes) -> io::Result<()> {
         let core = self.core.clone();
-        let stored = self.blocking(move || core.stores().groups()).await?;
+        let stored = self.core.on_disk(move || core.stores().groups()).await?;
         let families = self.core.topology().ok_or_else(|| io::Error::other("it is in no cluster"))?.families();
         // Only an open replica can purge its log.
         if let Some(group) = stored.iter().find(|it| it.is_data(families) && self.core.host().group(**it).is_none()) {
@@ -139,14 +138,6 @@ impl Erasure {
         self.core.stores().rewrite().await?;
         tracing::info!("this node has rewritten its files without deleted data");
         Ok(())
-    }
-
-    async fn blocking<T: Send + 'static>(
-        &self,
-        read: impl FnOnce() -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        // A simulation allows no other thread.
-        if self.core.env().handler_threads().is_some() { spawn_blocking(read).await? } else { read() }
     }
 }
 

@@ -85,7 +85,7 @@ async fn run_blocking<T: Send + 'static>(env: &Arc<Env>, work: impl FnOnce() -> 
         let _inside = env.enter();
         stack::on_large(|| catch_unwind(AssertUnwindSafe(work)).ok())
     };
-    // A simulation runs everything on one thread.
+    // The work may wait for the runtime, so it needs a thread even in a `TestCluster`. Only a simulation has none.
     if ThreadRng::is_seeded() { work() } else { spawn_blocking(work).await.ok()? }
 }
 

@@ -75,11 +75,7 @@ impl Task {
                 let bytes_max = host.settings().snapshot_chunk_bytes as u64;
                 let is_in_memory = open.log().is_in_memory(after.map_or(0, |after| after.index));
                 let read = move || entries::between(open.log(), after, through, bytes_max);
-                if is_in_memory {
-                    read()
-                } else {
-                    tokio::task::spawn_blocking(read).await.unwrap_or_else(|ended| Err(ended.into()))
-                }
+                if is_in_memory { read() } else { self.backups.core.on_disk(read).await }
             }
             None => Ok(Answer::Lacks(Lack::Purged)),
         };
