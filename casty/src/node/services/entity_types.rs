@@ -275,7 +275,7 @@ impl Declarations {
                 return Err(EntityTypeError::Ambiguous { name: ours.name.clone(), why: why.clone() });
             }
             if self.entity_types.runner(ours).is_some_and(|run| !run.declared().is_empty()) {
-                self.check_data(ours, options).await.map_err(|why| EntityTypeError::Data { name: ours.name.clone(), why })?;
+                self.check_data(ours, options).await?;
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
@@ -323,14 +323,15 @@ impl Declarations {
     }
 
     /// Checks that a type can have maps and indexes in this cluster.
-    async fn check_data(&self, ours: &Declaration, options: EntityOptions) -> Result<(), String> {
+    async fn check_data(&self, ours: &Declaration, options: EntityOptions) -> Result<(), EntityTypeError> {
+        let refused = |why: &str| Err(EntityTypeError::Data { name: ours.name.clone(), why: why.to_owned() });
         if ours.store.is_some() {
-            return Err("only its group can store them with its state; remove `stored_in`".to_owned());
+            return refused("only its group can store them with its state; remove `stored_in`");
         }
         if options.map_bytes_max > Some(self.map_bytes_max) {
             let mib = self.map_bytes_max >> 20;
             let most = DISK_MAP_BYTES_MAX >> 20;
-            return Err(format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
+            return refused(&format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
         }
         let has_level = async {
             self.upgrades.first_rise().await;
@@ -341,14 +342,14 @@ impl Declarations {
         };
         match timeout(LEVEL_WAIT_MAX, has_level).await {
             Ok(true) => Ok(()),
-            _ if self.core.router().leader(GroupId::META).is_none() => {
-                Err("the cluster has no leader; check that a majority of its nodes runs, and that `election_timeout` is at \
-                     least three times the round trip between them"
-                    .to_owned())
-            }
-            _ => Err("the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
-                      `NodeConfig::level_after` and `level_max`"
-                .to_owned()),
+            _ if self.core.router().leader(GroupId::META).is_none() => refused(
+                "the cluster has no leader; check that a majority of its nodes runs, and that `election_timeout` is at \
+                     least three times the round trip between them",
+            ),
+            _ => refused(
+                "the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
+                      `NodeConfig::level_after` and `level_max`",
+            ),
         }
     }
 

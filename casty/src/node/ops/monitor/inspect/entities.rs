@@ -129,9 +129,9 @@ impl EntityReport {
     /// Fails if the entity is no `A`, or `A` cannot read the state. The error contains no value of the state.
     pub fn show<A: Registered + Persistent + FromId>(&self, show: &mut impl ShowFields) -> Result<(), MonitorError> {
         self.rebuild(A::NAME, A::LAYOUT, &mut |state, events| {
-            let mut actor = A::create(&self.id).ok_or("it has no `new(EntityId)`")?;
+            let mut actor = A::create(&self.id).ok_or(ShowError::NoConstructor)?;
             // The error may quote a value.
-            state::rebuild(&mut actor, state, events).map_err(|_| "this program cannot decode or migrate them")?;
+            state::rebuild(&mut actor, state, events).map_err(|_| ShowError::Undecodable)?;
             state::show(&actor, show);
             Ok(())
         })
@@ -140,24 +140,41 @@ impl EntityReport {
     fn rebuild(&self, actor: &str, layout: &Layout, rebuild: Rebuild<'_>) -> Result<(), MonitorError> {
         let Encoded(state, entries, env) = &self.state;
         let shown = match state {
-            _ if actor != self.actor => Err("the entity has another actor"),
-            _ if self.readable_from > Some(layout.version) => {
-                Err("a newer program has stored them; ask one of its nodes")
-            }
-            None => Err("the state and its events are too large"),
+            _ if actor != self.actor => Err(ShowError::OtherActor),
+            _ if self.readable_from > Some(layout.version) => Err(ShowError::Newer),
+            None => Err(ShowError::TooLarge),
             Some((state, events)) => stack::on_large(|| {
                 let _inside = env.enter();
                 let _maps = Restoring::with(entries.clone());
                 let mut state = state.clone();
-                state::narrow(&mut state, layout).map_err(|_| "the stored bytes are damaged")?;
-                catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or(Err("the program has panicked"))
+                state::narrow(&mut state, layout).map_err(|_| ShowError::Damaged)?;
+                catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or(Err(ShowError::Panicked))
             }),
         };
         shown.map_err(|why| MonitorError::Refused(format!("cannot show the values: {why}")))
     }
 }
 
-type Rebuild<'a> = &'a mut dyn FnMut(&Bytes, &[Bytes]) -> Result<(), &'static str>;
+/// Why the values of an entity cannot be shown.
+#[derive(Debug, thiserror::Error)]
+enum ShowError {
+    #[error("it has no `new(EntityId)`")]
+    NoConstructor,
+    #[error("this program cannot decode or migrate them")]
+    Undecodable,
+    #[error("the entity has another actor")]
+    OtherActor,
+    #[error("a newer program has stored them; ask one of its nodes")]
+    Newer,
+    #[error("the state and its events are too large")]
+    TooLarge,
+    #[error("the stored bytes are damaged")]
+    Damaged,
+    #[error("the program has panicked")]
+    Panicked,
+}
+
+type Rebuild<'a> = &'a mut dyn FnMut(&Bytes, &[Bytes]) -> Result<(), ShowError>;
 
 fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -> LiveEntity {
     let messages = actor.map_or(&[][..], |registration| registration.messages);

@@ -7,7 +7,8 @@ use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{Source, Task, confirm, deposed, meters};
+use super::error::StepError;
+use super::{Source, Task, confirm, meters};
 use crate::base::{GroupId, StableMap};
 use crate::node::ops::restore::backup::protocol::{Answer, End, Lack};
 use crate::node::ops::restore::backup::{Backups, entries};
@@ -23,7 +24,7 @@ struct Closed {
 
 impl Task {
     /// Closes the gates until all leaders have closed theirs. While they are closed, this waits for no disk and no other replica.
-    pub(super) async fn cut(&mut self, groups: Vec<GroupId>, limit: Duration) -> Result<(), String> {
+    pub(super) async fn cut(&mut self, groups: Vec<GroupId>, limit: Duration) -> Result<(), StepError> {
         let backups = self.backups.clone();
         let limit = limit.min(backups.core.host().settings().election_max);
         let begun = Instant::now();
@@ -39,21 +40,21 @@ impl Task {
     }
 
     /// Freezes each group at a moment of its own. The entries of the next point make the states consistent.
-    pub(super) async fn send_base(&mut self, groups: Vec<GroupId>) -> Result<(), String> {
+    pub(super) async fn send_base(&mut self, groups: Vec<GroupId>) -> Result<(), StepError> {
         let backups = self.backups.clone();
         let mut sources = StableMap::default();
         let mut ends = Vec::new();
         for group in groups {
             let freeze = async {
-                let freezing = backups.core.host().freeze_running(group).await.ok_or_else(|| deposed(group))?;
-                freezing.await.map_err(|why| format!("cannot take a snapshot of group {group}: {why}"))
+                let freezing = backups.core.host().freeze_running(group).await.ok_or(StepError::Deposed(group))?;
+                freezing.await.map_err(|why| StepError::Snapshot(group, why))
             };
             // The end only falls, so the frozen table has it if it is the same on both sides.
             let before = backups.end(group, LogPosition::default());
             let frozen = self.unless_over(freeze).await?;
             let end = backups.end(group, frozen.snapshot.through);
             if end.bucket != before.bucket {
-                return Err(format!("group {group} is splitting"));
+                return Err(StepError::Splitting(group));
             }
             ends.push(end);
             sources.insert(group, Source { frozen, hash: 0 });
@@ -68,7 +69,7 @@ impl Task {
         group: GroupId,
         after: Option<LogPosition>,
         through: LogPosition,
-    ) -> Result<(), String> {
+    ) -> Result<(), StepError> {
         let host = self.backups.core.host();
         let answer = match host.group(group) {
             Some(open) => {
@@ -79,16 +80,16 @@ impl Task {
             }
             None => Ok(Answer::Lacks(Lack::Purged)),
         };
-        self.answer(answer.map_err(|error| format!("cannot read group {group}: {error}"))?).await;
+        self.answer(answer.map_err(|error| StepError::Read(group, error))?).await;
         Ok(())
     }
 }
 
 impl Backups {
-    async fn close(&self, id: GroupId) -> Result<(Hold, Closed), String> {
-        let group = self.core.host().group(id).ok_or_else(|| deposed(id))?;
-        let leader = group.leadership().borrow().ours.ok_or_else(|| deposed(id))?;
-        let (hold, position) = group.close_gate().await.ok_or_else(|| deposed(id))?;
+    async fn close(&self, id: GroupId) -> Result<(Hold, Closed), StepError> {
+        let group = self.core.host().group(id).ok_or(StepError::Deposed(id))?;
+        let leader = group.leadership().borrow().ours.ok_or(StepError::Deposed(id))?;
+        let (hold, position) = group.close_gate().await.ok_or(StepError::Deposed(id))?;
         Ok((hold, Closed { group, leader, position }))
     }
 
@@ -99,14 +100,14 @@ impl Backups {
 
 impl Closed {
     /// Opens the gate. Fails if an entry has followed, because its effects may be in the point of another group.
-    fn open(self, hold: Hold) -> Result<Self, String> {
+    fn open(self, hold: Hold) -> Result<Self, StepError> {
         let is_unchanged = self.group.log().bounds().is_ok_and(|bounds| bounds.last <= Some(self.position));
         drop(hold);
-        if is_unchanged { Ok(self) } else { Err(format!("the log of group {} has grown meanwhile", self.group.id())) }
+        if is_unchanged { Ok(self) } else { Err(StepError::LogGrown(self.group.id())) }
     }
 
     /// Waits until the last entry is applied. Fails if another leader may have committed anything, or replaced that entry.
-    async fn confirm(self, backups: &Backups) -> Result<End, String> {
+    async fn confirm(self, backups: &Backups) -> Result<End, StepError> {
         let Self { group, leader, position } = self;
         let mut leadership = group.leadership();
         let is_applied = tokio::select! {
@@ -115,7 +116,7 @@ impl Closed {
             _ = leadership.wait_for(|now| now.ours != Some(leader)) => false,
         };
         if !is_applied {
-            return Err(deposed(group.id()));
+            return Err(StepError::Deposed(group.id()));
         }
         confirm(&group, leader).await?;
         Ok(backups.end(group.id(), position))

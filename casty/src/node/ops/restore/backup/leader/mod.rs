@@ -1,6 +1,7 @@
 //! The part of a leader in a backup: it stops its groups, freezes their states, continues, and sends the states.
 
 mod archive;
+mod error;
 mod meters;
 
 use std::io;
@@ -14,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::error::StepError;
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{Backups, HOLD_TIMEOUTS_MAX};
 use crate::base::{GroupId, NodeKey, StableMap};
@@ -29,8 +31,6 @@ const FROZEN_IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// How many read indexes a leader tries for each group. On a busy machine, one can time out although the leader has a majority.
 const CONFIRM_TRIES: usize = 5;
-
-const GIVEN_UP: &str = "the coordinator has given up";
 
 /// The steps of an attempt that follow the hold, each with the id of its question.
 type Steps = mpsc::Receiver<(u64, Step)>;
@@ -88,30 +88,30 @@ impl Backups {
                         let task = Task { backups: self.clone(), coordinator, attempt, question: id, steps };
                         return self.core.tasks().spawn(task.run(step));
                     }
-                    None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
+                    None => StepError::Busy.into(),
                 }
             }
             Step::Continue | Step::Read(_) => match self.sessions.pass(coordinator, attempt, id, step) {
                 true => return,
-                false => Answer::Failed("it has continued by itself, because the backup took too long".to_owned()),
+                false => StepError::Continued.into(),
             },
         };
         self.send(coordinator, &BackupMessage::Answer { attempt, id, answer });
     }
 
     /// Stops a group that this node leads, after the results that callers may know are committed.
-    async fn hold_group(&self, id: GroupId) -> Result<Held, String> {
-        let group = self.core.host().group(id).ok_or_else(|| deposed(id))?;
-        let leader = group.leadership().borrow().ours.ok_or_else(|| deposed(id))?;
+    async fn hold_group(&self, id: GroupId) -> Result<Held, StepError> {
+        let group = self.core.host().group(id).ok_or(StepError::Deposed(id))?;
+        let leader = group.leadership().borrow().ours.ok_or(StepError::Deposed(id))?;
         let results = match self.replicas.regions().get(id) {
             Some(region) => Some(region.commit_and_hold().await),
             None => None,
         };
-        let (proposals, freezing) = self.core.host().freeze(&group).await.ok_or_else(|| deposed(id))?;
+        let (proposals, freezing) = self.core.host().freeze(&group).await.ok_or(StepError::Deposed(id))?;
         if self.core.topology().is_none_or(|topology| self.replicas.unplaced_child(id, &topology).is_some()) {
-            return Err(format!("group {id} is splitting"));
+            return Err(StepError::Splitting(id));
         }
-        Ok(Held { led: Led { group, leader, freezing }, _proposals: proposals, _results: results })
+        Ok(Held { state: FrozenState { group, leader, freezing }, _proposals: proposals, _results: results })
     }
 }
 
@@ -127,14 +127,14 @@ struct Task {
 
 /// A stopped group. It continues when this is dropped.
 struct Held {
-    led: Led,
+    state: FrozenState,
     // Dropped first, so that the group takes the next batch of the region.
     _proposals: raft::Hold,
     _results: Option<region::Hold>,
 }
 
 /// The state of a group, and the leadership under which it was frozen.
-struct Led {
+struct FrozenState {
     group: Arc<Group>,
     leader: LeaderId,
     freezing: Freezing,
@@ -155,12 +155,12 @@ impl Task {
             Step::Entries { group, after, through } => self.send_entries(group, after, through).await,
             Step::Survey | Step::Continue | Step::Read(_) => Ok(()),
         };
-        if let Err(reason) = served {
-            self.answer(Answer::Failed(reason)).await;
+        if let Err(error) = served {
+            self.answer(error.into()).await;
         }
     }
 
-    async fn back_up(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
+    async fn back_up(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), StepError> {
         let backups = self.backups.clone();
         let begun = Instant::now();
         let limit = backups.core.host().settings().election_max * timeouts;
@@ -178,18 +178,18 @@ impl Task {
         mut sources: StableMap<GroupId, Source>,
         mut answer: Answer,
         free_min: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), StepError> {
         let backups = self.backups.clone();
         let chunk_bytes = backups.core.host().settings().snapshot_chunk_bytes;
         loop {
             self.answer(answer).await;
             let Ok(Some(Step::Read(group))) = timeout(FROZEN_IDLE_MAX, self.next()).await else { return Ok(()) };
             if backups.core.free_bytes().is_some_and(|free| free < free_min) {
-                return Err("it has lost a quarter of its free disk space since the base began".to_owned());
+                return Err(StepError::DiskFills);
             }
-            let mut source = sources.remove(&group).ok_or_else(|| deposed(group))?;
+            let mut source = sources.remove(&group).ok_or(StepError::Deposed(group))?;
             let read = backups.core.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
-            let (part, source) = read.map_err(|error| format!("cannot read group {group}: {error}"))?;
+            let (part, source) = read.map_err(|error| StepError::Read(group, error))?;
             if !matches!(part, Part::End { .. }) {
                 sources.insert(group, source);
             }
@@ -200,25 +200,25 @@ impl Task {
     /// Stops the groups, and waits until the coordinator says that all others have stopped too.
     async fn hold<T>(
         &mut self,
-        holds: Vec<BoxFuture<'_, Result<T, String>>>,
+        holds: Vec<BoxFuture<'_, Result<T, StepError>>>,
         limit: Duration,
-    ) -> Result<Vec<T>, String> {
+    ) -> Result<Vec<T>, StepError> {
         let held = async {
             let held = self.unless_over(try_join_all(holds)).await?;
             self.answer(Answer::Held).await;
             match self.next().await {
                 Some(Step::Continue) => Ok(held),
-                _ => Err(GIVEN_UP.to_owned()),
+                _ => Err(StepError::GivenUp),
             }
         };
-        timeout(limit, held).await.map_err(|_| format!("the groups have not stopped together within {limit:?}"))?
+        timeout(limit, held).await.map_err(|_| StepError::NotTogether(limit))?
     }
 
     /// Does work for which the coordinator waits, until the attempt is over.
-    async fn unless_over<T>(&mut self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    async fn unless_over<T>(&mut self, work: impl Future<Output = Result<T, StepError>>) -> Result<T, StepError> {
         tokio::select! {
             biased;
-            _ = self.steps.recv() => Err(GIVEN_UP.to_owned()),
+            _ = self.steps.recv() => Err(StepError::GivenUp),
             done = work => done,
         }
     }
@@ -246,30 +246,30 @@ impl Task {
 }
 
 impl Held {
-    fn continued(self) -> Led {
-        self.led
+    fn continued(self) -> FrozenState {
+        self.state
     }
 }
 
-impl Led {
+impl FrozenState {
     /// Returns the state if no other leader has committed anything so far. This leader has committed nothing during its hold, so the
     /// state was then the newest one for the whole hold.
-    async fn confirm(self) -> Result<(GroupId, Source), String> {
+    async fn confirm(self) -> Result<(GroupId, Source), StepError> {
         let Self { group, leader, freezing } = self;
-        let frozen = freezing.await.map_err(|why| format!("cannot take a snapshot of group {}: {why}", group.id()))?;
+        let frozen = freezing.await.map_err(|why| StepError::Snapshot(group.id(), why))?;
         confirm(&group, leader).await?;
         Ok((group.id(), Source { frozen, hash: 0 }))
     }
 }
 
 /// Fails unless this node still has this leadership.
-async fn confirm(group: &Group, leader: LeaderId) -> Result<(), String> {
+async fn confirm(group: &Group, leader: LeaderId) -> Result<(), StepError> {
     for _ in 0..CONFIRM_TRIES {
         if group.confirm(leader).await.is_ok() {
             return Ok(());
         }
     }
-    Err(deposed(group.id()))
+    Err(StepError::Deposed(group.id()))
 }
 
 impl Source {
@@ -287,8 +287,4 @@ impl Source {
         self.hash = part.hash_after(self.hash);
         Ok(part)
     }
-}
-
-fn deposed(group: GroupId) -> String {
-    format!("it no longer leads group {group}")
 }
