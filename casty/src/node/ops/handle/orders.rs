@@ -29,6 +29,8 @@ use crate::node::ops::repairs::erasure::remains::Remains;
 use crate::node::ops::repairs::transfer::export::Export;
 #[cfg(feature = "export")]
 use crate::node::ops::repairs::transfer::import::Mode;
+#[cfg(feature = "export")]
+use crate::node::ops::repairs::transfer::undo::make_undo_point;
 use crate::node::ops::report::MonitorError;
 
 impl Monitor {
@@ -292,7 +294,7 @@ impl Monitor {
     ) -> BoxFuture<'a, Result<UndoPoint, MonitorError>> {
         async move {
             let inspector = self.repairs()?.monitoring.inspector(entity_type)?;
-            UndoPoint::make(&self.archive()?, &inspector, ids).await
+            make_undo_point(&self.archive()?, &inspector, ids).await
         }
         .boxed()
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::error::LineError;
 use crate::state::Value;
 use crate::state::json::{EXACT_IN_DOUBLE, numbers};
 
@@ -47,7 +48,7 @@ pub(super) fn exact_member(members: &str) -> String {
 }
 
 /// Checks the JSON of the member `exact`. Returns whether it shows that large integers have kept their digits.
-pub(super) fn check_exact(json: &str) -> Result<bool, String> {
+pub(super) fn check_exact(json: &str) -> Result<bool, LineError> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Exact<'a> {
@@ -56,19 +57,12 @@ pub(super) fn check_exact(json: &str) -> Result<bool, String> {
         float: Option<f64>,
     }
 
-    let Exact { integer, float } =
-        serde_json::from_str(json).map_err(|_| "`exact` is wrong: leave it as it was exported")?;
+    let Exact { integer, float } = serde_json::from_str(json).map_err(|_| LineError::EditedExact)?;
     if integer.is_some_and(|integer| integer.get() != INTEGER.to_string()) {
-        return Err(
-            "a tool has rounded its large integers, as `exact` shows; use one that keeps all digits, such as jq 1.7"
-                .to_owned(),
-        );
+        return Err(LineError::RoundedIntegers);
     }
     if float.is_some_and(|float| float != FLOAT) {
-        return Err(
-            "a tool has rounded its floats, as `exact` shows; use one that keeps all digits, such as jq or DuckDB"
-                .to_owned(),
-        );
+        return Err(LineError::RoundedFloats);
     }
     Ok(integer.is_some())
 }
@@ -124,10 +118,10 @@ mod tests {
         let member = exact_member("[-9007199254740993,1e-12]");
         assert_eq!(member, r#","exact":{"integer":9007199254740993,"float":0.12345678901234566}"#);
         let json = member.strip_prefix(r#","exact":"#).unwrap();
-        assert_eq!(check_exact(json), Ok(true));
+        assert_eq!(check_exact(json).ok(), Some(true));
         assert!(check_exact(&json.replace("993", "992")).is_err());
         assert!(check_exact(&json.replace("01234566", "")).is_err());
-        assert_eq!(check_exact(r#"{"integer":null,"float":0.12345678901234566}"#), Ok(false));
+        assert_eq!(check_exact(r#"{"integer":null,"float":0.12345678901234566}"#).ok(), Some(false));
     }
 
     #[test]

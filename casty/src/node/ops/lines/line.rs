@@ -7,11 +7,12 @@ use serde::de::{self, DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
+use super::error::LineError;
 use super::values::PLACEHOLDER;
 use super::{JsonLines, digits};
-use crate::base::{EntityId, label};
+use crate::base::EntityId;
 use crate::ledger::EFFECT_BYTES_MAX;
-use crate::state::json::{self, without_place};
+use crate::state::json;
 
 /// The most members of an object that belongs to the line itself, and the most paths into one value.
 pub(super) const LINE_MEMBERS_MAX: usize = 1_024;
@@ -122,8 +123,8 @@ impl<'de> Deserialize<'de> for Object<'de> {
 }
 
 impl<'a> Object<'a> {
-    pub(super) fn parse(json: &'a str) -> Result<Self, String> {
-        serde_json::from_str(json).map_err(|error| without_place(&error))
+    pub(super) fn parse(json: &'a str) -> Result<Self, LineError> {
+        serde_json::from_str(json).map_err(LineError::NoObject)
     }
 
     fn has(&self, name: &str) -> bool {
@@ -131,41 +132,45 @@ impl<'a> Object<'a> {
     }
 
     /// Takes the JSON of a member. A tool for tables gives all lines the same members, so `null` counts as missing.
-    pub(super) fn take(&mut self, name: &str) -> Result<Option<&'a str>, String> {
+    pub(super) fn take(&mut self, name: &'static str) -> Result<Option<&'a str>, LineError> {
         let mut found = self.0.extract_if(.., |(member, json)| member == name && *json != "null");
         match (found.next(), found.next()) {
-            (_, Some(_)) => Err(format!("it has `{name}` twice")),
+            (_, Some(_)) => Err(LineError::Twice(name.to_owned())),
             (first, None) => Ok(first.map(|(_, json)| json)),
         }
     }
 
     /// Takes the JSON of a member for which `null` is a value.
-    fn need_value(&mut self, name: &str) -> Result<&'a str, String> {
+    fn need_value(&mut self, name: &'static str) -> Result<&'a str, LineError> {
         let is_null = self.0.iter().any(|(member, _)| member == name);
-        self.take(name)?.or(is_null.then_some("null")).ok_or_else(|| format!("it lacks `{name}`"))
+        self.take(name)?.or(is_null.then_some("null")).ok_or(LineError::Missing(name))
     }
 
     /// Takes and decodes a member, if the line has it.
-    pub(super) fn decode<T: DeserializeOwned>(&mut self, name: &str, bytes_max: usize) -> Result<Option<T>, String> {
+    pub(super) fn decode<T: DeserializeOwned>(
+        &mut self,
+        name: &'static str,
+        bytes_max: usize,
+    ) -> Result<Option<T>, LineError> {
         let decoded = self.take(name)?.map(|json| json::read(json, false, bytes_max));
-        decoded.transpose().map_err(|why| format!("`{name}` is wrong: {why}"))
+        decoded.transpose().map_err(|why| LineError::InMember(name, Box::new(why.into())))
     }
 
     /// Takes and decodes a member that the line must have.
-    fn need<T: DeserializeOwned>(&mut self, name: &str) -> Result<T, String> {
-        self.decode(name, EFFECT_BYTES_MAX)?.ok_or_else(|| format!("it lacks `{name}`"))
+    fn need<T: DeserializeOwned>(&mut self, name: &'static str) -> Result<T, LineError> {
+        self.decode(name, EFFECT_BYTES_MAX)?.ok_or(LineError::Missing(name))
     }
 
     /// Takes the members of a member that is an object. A missing one has none.
-    fn members(&mut self, name: &str) -> Result<Vec<(String, &'a str)>, String> {
+    fn members(&mut self, name: &'static str) -> Result<Vec<(String, &'a str)>, LineError> {
         let Some(json) = self.take(name)? else { return Ok(Vec::new()) };
-        Ok(Self::parse(json).map_err(|why| format!("`{name}` is wrong: {why}"))?.0)
+        Ok(Self::parse(json).map_err(|why| LineError::InMember(name, Box::new(why)))?.0)
     }
 
     /// Fails if a member is left. `place` names the object, and `allowed` its members.
-    pub(super) fn end(&self, place: &str, allowed: &str) -> Result<(), String> {
+    pub(super) fn end(&self, place: &'static str, allowed: &'static str) -> Result<(), LineError> {
         match self.0.iter().find(|(_, json)| *json != "null") {
-            Some((name, _)) => Err(format!("{place} has the unknown member `{}`; use {allowed}", label(name))),
+            Some((name, _)) => Err(LineError::UnknownMember { place, name: name.clone(), allowed }),
             None => Ok(()),
         }
     }
@@ -177,30 +182,26 @@ impl<'a> Line<'a> {
         types: &[JsonLines],
         number: u64,
         text: &'a [u8],
-    ) -> Result<Option<(usize, EntityId, Self)>, String> {
+    ) -> Result<Option<(usize, EntityId, Self)>, LineError> {
         let text = str::from_utf8(text).ok().filter(|text| !text.contains('\0'));
         // Files that were joined may have a byte-order mark in any line.
-        let text = text.ok_or("it is not UTF-8; save the file as UTF-8")?.trim_start_matches('\u{feff}');
+        let text = text.ok_or(LineError::NotUtf8)?.trim_start_matches('\u{feff}');
         if text.trim().is_empty() {
             return Ok(None);
         }
-        let mut line: Object<'_> = serde_json::from_str(text).map_err(|error| {
-            let why = without_place(&error);
-            let column = error.column();
-            format!(
-                "it is not one JSON object: {why} at column {column}; write each object on one line, as `jq -c` does"
-            )
-        })?;
+        let mut line: Object<'_> = serde_json::from_str(text).map_err(LineError::NotOneObject)?;
+
         let name: String = line.need("type")?;
         let has_id = line.has("id");
         let id = line.need::<String>("id").map_err(|why| match has_id {
             // The id `007` has become the number 7.
-            true => format!("{why}; do not let a tool convert ids, which pandas does without `dtype=False`"),
+            true => LineError::ConvertedId(Box::new(why)),
             false => why,
         })?;
         let Some(entity_type) = types.iter().position(|lines| lines.entity_type == name) else {
-            return Err(format!("the program has no type `{}` that it allows to repair", label(&name)));
+            return Err(LineError::UnknownType(name));
         };
+
         let lines = &types[entity_type];
         let has_digits = line.take("exact")?.map(digits::check_exact).transpose()?.unwrap_or(false);
         // The author of a condition has typed the stored number too.
@@ -219,18 +220,16 @@ impl<'a> Line<'a> {
 const MEMBERS_OF_ENTITY: &str =
     "`type`, `id`, `version`, and either `fields`, `maps` and `hidden`, or `set`, `remove` and `if`";
 
-fn check_version(lines: &JsonLines, version: u32) -> Result<u32, String> {
+fn check_version(lines: &JsonLines, version: u32) -> Result<u32, LineError> {
     let own = lines.layout.version;
     if version == 0 || version > own {
-        return Err(format!(
-            "it has version {version} of the state, and this program has {own}; import it through a node of its version"
-        ));
+        return Err(LineError::UnknownVersion { version, own });
     }
     Ok(version)
 }
 
 impl<'a> Whole<'a> {
-    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, String> {
+    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, LineError> {
         let version = line.need("version");
         let mut members: Vec<Member<'a>> = Vec::new();
         for place in [Place::Fields, Place::Maps, Place::Hidden] {
@@ -240,16 +239,12 @@ impl<'a> Whole<'a> {
                     members.push(member);
                     continue;
                 };
-                let name = label(&member.name);
+
                 if earlier.place == place {
-                    return Err(format!("it has `{name}` twice"));
+                    return Err(LineError::Twice(member.name));
                 }
                 if !earlier.is_null() && !member.is_null() {
-                    return Err(format!(
-                        "it has `{name}` in `{}` and in `{}`; remove one",
-                        earlier.place.name(),
-                        place.name()
-                    ));
+                    return Err(LineError::InTwoPlaces(member.name, earlier.place, place));
                 }
                 // In a table, a field is `null` in the places where other lines have it.
                 let is_shown = lines.shown.contains(lines.layout.name_today(&member.name));
@@ -264,7 +259,7 @@ impl<'a> Whole<'a> {
 }
 
 impl<'a> Edits<'a> {
-    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, String> {
+    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, LineError> {
         let version = line.need::<u32>("version");
         let set = line.members("set")?;
         let remove = line.decode("remove", LINE_MEMBERS_MAX)?.unwrap_or_default();
@@ -274,16 +269,14 @@ impl<'a> Edits<'a> {
         let own = lines.layout.version;
         // A migration needs the whole state.
         if version != own {
-            return Err(format!(
-                "it has version {version} of the state, and this program has {own}; adapt its paths, its values and its `version`"
-            ));
+            return Err(LineError::EditOfOtherVersion { version, own });
         }
         Ok(Self { set, remove, conditions })
     }
 }
 
 impl<'a> Entry<'a> {
-    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, String> {
+    fn of(lines: &JsonLines, mut line: Object<'a>) -> Result<Self, LineError> {
         let map = line.need("map")?;
         let version = line.decode("version", EFFECT_BYTES_MAX)?.map(|it| check_version(lines, it)).transpose()?;
         let key = line.need_value("key");

@@ -1,44 +1,28 @@
-//! Decodes entities for a mirror, with the keys of an export and [`legible`] values.
+//! Turns a stored entity into the changes for a sink, with the keys of an export and legible values.
 
 use bytes::Bytes;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
-use super::values::{self, Json};
+use super::values::Json;
+use super::visit::{Decode, Receiver};
 use super::write::{Encoded, quoted, readable};
-use super::{JsonLines, legible};
-use crate::actor::FromId;
+use super::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::base::{Page, label};
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal};
-use crate::node::ops::mirror::program::{MirroredType, Rendered};
-use crate::state::map::{Map, MapField};
-use crate::state::visit::VisitFields;
-use crate::state::{self, Persistent, RawMap, SortKey, key_of};
+use crate::node::ops::mirror::MirrorError;
+use crate::node::ops::mirror::program::{MirroredType, RenderError, Rendered};
+use crate::state::RawMap;
 use crate::storage::mirror::{Change, Field, MapHeader, MapSchema, TypeSchema};
 
-/// The functions of a mirror that depend on the type of the actor.
-#[derive(Clone, Copy)]
-pub(super) struct Functions {
-    render: fn(&Encoded, &mut Changes<'_>) -> Result<(), &'static str>,
-    filled_defaults: fn() -> Vec<&'static str>,
-}
-
-struct Mirrored {
+pub(crate) struct Mirrored {
     lines: JsonLines,
     /// The maps whose default has entries. An entity of an earlier version has these entries, and has not stored them.
     filled_defaults: Vec<&'static str>,
 }
 
-impl Functions {
-    pub(super) fn of<A: Persistent + FromId>() -> Self {
-        Self { render: render::<A>, filled_defaults: filled_defaults::<A> }
-    }
-}
-
-impl JsonLines {
-    pub(in crate::node) fn mirrored(self) -> Box<dyn MirroredType> {
-        Box::new(Mirrored { filled_defaults: (self.mirror.filled_defaults)(), lines: self })
+impl Mirrored {
+    pub(crate) fn new(lines: JsonLines) -> Self {
+        Self { filled_defaults: (lines.legible.filled_defaults)(), lines }
     }
 }
 
@@ -67,25 +51,32 @@ impl MirroredType for Mirrored {
         }
     }
 
-    fn check(&self, types: &EntityTypes) -> Result<(), &'static str> {
+    fn check(&self, types: &EntityTypes) -> Result<(), MirrorError> {
         let lines = &self.lines;
-        let declared = types.named(&lines.entity_type).ok_or("no entity type has this name; start the type first")?;
+        let refused = |why| Err(MirrorError::Type { entity_type: lines.entity_type.clone(), why });
+
+        let Some(declared) = types.named(&lines.entity_type) else {
+            return refused("no entity type has this name; start the type first");
+        };
         if declared.actor != lines.actor {
-            return Err("its entities have another actor; check the type in `JsonLines::of`");
+            return refused("its entities have another actor; check the type in `JsonLines::of`");
         }
         if declared.store.is_some() {
-            return Err("a database keeps its entities; only a type without `stored_in` can have a mirror");
+            return refused("a database keeps its entities; only a type without `stored_in` can have a mirror");
         }
         if lines.has_hidden_parts {
-            return Err("hidden values must not leave the node; remove `with_hidden`");
+            return refused("hidden values must not leave the node; remove `with_hidden`");
         }
         if lines.parts.len() != lines.layout.fields.len() {
-            return Err("only `#[persistent]` lists the fields of a state; use it instead of `State`");
+            return refused("only `#[persistent]` lists the fields of a state; use it instead of `State`");
         }
-        lines.check_exceptions()
+        if lines.has_unknown_exception {
+            return refused(UNKNOWN_EXCEPTION);
+        }
+        Ok(())
     }
 
-    fn render(&self, types: &EntityTypes, entity: &ReadEntity, state: &Encoded) -> Result<Rendered, &'static str> {
+    fn render(&self, types: &EntityTypes, entity: &ReadEntity, state: &Encoded) -> Result<Rendered, RenderError> {
         // Only the entries that go to the sink have to be readable.
         let entries = |map, _| {
             let rows = entity.rows.iter().filter_map(|(row, entry)| {
@@ -94,11 +85,10 @@ impl MirroredType for Mirrored {
             });
             Ok(Page { rows: rows.collect(), rest: None })
         };
-        let state = readable(state.clone(), &self.lines, types, &entries)
-            .map_err(|_| "a newer program has stored it; deploy that program on all nodes")?;
+        let state = readable(state.clone(), &self.lines, types, &entries).map_err(|_| RenderError::Newer)?;
         let mut changes =
             Changes { of: self, entity, fields: Vec::new(), maps: Vec::new(), rendered: Vec::new(), is_whole: true };
-        (self.lines.mirror.render)(&state, &mut changes)?;
+        (self.lines.legible.visit)(&entity.id, &state, &mut changes).map_err(RenderError::Entity)?;
         changes.finish()
     }
 }
@@ -114,10 +104,7 @@ struct Changes<'a> {
     is_whole: bool,
 }
 
-/// Returns the JSON of a stored key or entry, if it can be decoded.
-type Decode<'a, T> = &'a dyn Fn(&[u8]) -> Option<T>;
-
-impl Changes<'_> {
+impl Receiver for Changes<'_> {
     fn shows(&self, name: &str) -> bool {
         self.of.lines.shown.contains(name)
     }
@@ -143,6 +130,7 @@ impl Changes<'_> {
         if self.of.filled_defaults.contains(&name) {
             self.rendered.push((Marked::Fields, Ok(Change::MapDropped { map: unstored })));
         }
+
         let mut add = |origin: &Marked, key: &[u8], entry: Option<&Bytes>| {
             let refuse = |key: &str, why: &str| {
                 Err(RowRefusal { entry: Some(format!("{name}[{}]", label(&key))), why: why.to_owned() })
@@ -162,6 +150,7 @@ impl Changes<'_> {
             };
             self.rendered.push((origin.clone(), change));
         };
+
         for (key, entry) in raw.unstored() {
             add(&Marked::Fields, key, entry.as_ref());
         }
@@ -173,10 +162,12 @@ impl Changes<'_> {
             }
         }
     }
+}
 
-    fn finish(mut self) -> Result<Rendered, &'static str> {
+impl Changes<'_> {
+    fn finish(mut self) -> Result<Rendered, RenderError> {
         if !self.is_whole {
-            return Err("one of its fields cannot be serialized");
+            return Err(RenderError::Field);
         }
         let fields = format!("{{{}}}", self.fields.join(","));
         let version = self.of.lines.layout.version;
@@ -189,63 +180,5 @@ impl Changes<'_> {
         all.extend(self.rendered.extract_if(.., |(_, change)| matches!(change, Ok(Change::MapDropped { .. }))));
         all.append(&mut self.rendered);
         Ok(all)
-    }
-}
-
-fn render<A: Persistent + FromId>((state, events): &Encoded, changes: &mut Changes<'_>) -> Result<(), &'static str> {
-    let mut actor = A::create(&changes.entity.id).ok_or("it has no `new(EntityId)`")?;
-    state::rebuild(&mut actor, state, events).map_err(|_| "this program cannot decode or migrate its state")?;
-    A::__visit(&mut Visitor { actor: &actor, changes });
-    Ok(())
-}
-
-struct Visitor<'a, 'b, A> {
-    actor: &'a A,
-    changes: &'a mut Changes<'b>,
-}
-
-impl<A> VisitFields<A> for Visitor<'_, '_, A> {
-    fn field<T: Serialize + DeserializeOwned>(
-        &mut self,
-        name: &'static str,
-        is_self_describing: bool,
-        get: fn(&A) -> &T,
-    ) {
-        if self.changes.shows(name) {
-            self.changes.add_field(name, legible::write(get(self.actor), is_self_describing));
-        }
-    }
-
-    fn map<K, V>(&mut self, name: &'static str, get: fn(&A) -> &Map<K, V>)
-    where
-        K: SortKey + Serialize + DeserializeOwned,
-        V: Serialize + DeserializeOwned,
-    {
-        if self.changes.shows(name) {
-            let map = get(self.actor);
-            let key_json = |key: &[u8]| Some(values::write_key(&key_of::<K>(key)?, false));
-            let value_json = |entry: &[u8]| legible::write(&map.decode(entry).ok()?, false);
-            self.changes.add_map(name, map.raw(), &key_json, &value_json);
-        }
-    }
-}
-
-fn filled_defaults<A: Persistent>() -> Vec<&'static str> {
-    let mut filled = FilledDefaults(Vec::new());
-    A::__visit(&mut filled);
-    filled.0
-}
-
-struct FilledDefaults(Vec<&'static str>);
-
-impl<A> VisitFields<A> for FilledDefaults {
-    fn field<T>(&mut self, _: &'static str, _: bool, _: fn(&A) -> &T) {}
-
-    fn map<K, V>(&mut self, _: &'static str, _: fn(&A) -> &Map<K, V>) {}
-
-    fn default_of_map<M: MapField>(&mut self, name: &'static str, default: fn() -> M) {
-        if default().raw().has_changes() {
-            self.0.push(state::split_name(name).0);
-        }
     }
 }

@@ -11,10 +11,11 @@
 mod alone;
 mod diff;
 mod digits;
+pub(super) mod error;
 mod kinds;
 mod legible;
 mod line;
-mod mirrored;
+pub(super) mod mirrored;
 mod parts;
 mod path;
 pub(super) mod plan;
@@ -25,6 +26,7 @@ pub(super) mod tally;
 pub(super) mod undo;
 mod upgrade;
 mod values;
+mod visit;
 pub(super) mod write;
 
 use std::collections::BTreeSet;
@@ -36,6 +38,10 @@ pub use self::tally::ImportTally;
 pub use self::undo::UndoPoint;
 use crate::actor::{FromId, Registered};
 use crate::state::{Layout, Persistent, split_name};
+
+/// Why an export or a mirror refuses lines whose [`except`](JsonLines::except) has got an unknown name.
+pub(super) const UNKNOWN_EXCEPTION: &str =
+    "`except` names a field that its state lacks; use the present name of the field";
 
 /// Writes and reads the entities of one type as JSON lines, for [`Monitor::export`](crate::monitor::Monitor::export) and
 /// [`Monitor::import`](crate::monitor::Monitor::import).
@@ -63,19 +69,19 @@ pub struct JsonLines {
     pub(super) actor: &'static str,
     pub(super) layout: &'static Layout,
     /// The fields whose values an export and a diff have.
-    shown: BTreeSet<&'static str>,
+    pub(super) shown: BTreeSet<&'static str>,
     /// Whether `except` has got a name that is no field.
-    has_unknown_exception: bool,
-    has_hidden_parts: bool,
+    pub(super) has_unknown_exception: bool,
+    pub(super) has_hidden_parts: bool,
     /// Whether an export has the members with which an import notices missing lines and rounded numbers.
     pub(super) has_checks: bool,
     pub(super) is_in_parts: bool,
     pub(super) undo: Option<UndoPoint>,
     pub(super) write: write::WriteEntity,
-    parts: Vec<parts::Part>,
+    pub(super) parts: Vec<parts::Part>,
     load: parts::Load,
     history: upgrade::History,
-    mirror: mirrored::Functions,
+    pub(super) legible: visit::Functions,
 }
 
 impl JsonLines {
@@ -95,7 +101,7 @@ impl JsonLines {
             parts: parts::of::<A>(),
             load: parts::load::<A>,
             history: upgrade::History::of::<A>(),
-            mirror: mirrored::Functions::of::<A>(),
+            legible: visit::Functions::of::<A>(),
         }
     }
 
@@ -115,13 +121,6 @@ impl JsonLines {
             self.shown.retain(|name| *name != field && !self.has_unknown_exception);
         }
         self
-    }
-
-    pub(super) fn check_exceptions(&self) -> Result<(), &'static str> {
-        if self.has_unknown_exception {
-            return Err("`except` names a field that its state lacks; use the present name of the field");
-        }
-        Ok(())
     }
 
     /// Lets an export have all fields, with their hidden parts. A diff never has these parts.

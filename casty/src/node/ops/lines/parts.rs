@@ -21,27 +21,27 @@ use crate::storage::mirror::ValueKind;
 
 /// A persistent field, which may be a map.
 #[derive(Clone, Copy)]
-pub(super) struct Part {
-    pub(super) name: &'static str,
+pub(crate) struct Part {
+    pub(crate) name: &'static str,
     /// The type of the field, or of the values of the map.
-    pub(super) value: ValueType,
-    pub(super) map: Option<MapType>,
+    pub(crate) value: ValueType,
+    pub(crate) map: Option<MapType>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct MapType {
+pub(crate) struct MapType {
     /// Its position among the maps.
     pub(super) position: usize,
-    pub(super) key: ValueType,
+    pub(crate) key: ValueType,
     pub(super) has_push: bool,
 }
 
 /// The type of a field, of a value in a map, or of a key.
 #[derive(Clone, Copy)]
-pub(super) struct ValueType {
+pub(crate) struct ValueType {
     encode: fn(&str, &Self) -> Result<Vec<u8>, JsonError>,
     value: fn(&[u8], bool) -> Result<Value, Opaque>,
-    pub(super) kind: fn() -> ValueKind,
+    pub(crate) kind: fn() -> ValueKind,
     pub(super) is_self_describing: bool,
     bytes_max: usize,
     origin: Origin,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use super::error::LineError;
 use super::line::{Body, Edits, Entry, Line, Member, Object, Place, Whole};
 use super::parts::{MapType, Part};
 use super::path::Path;
@@ -210,14 +211,14 @@ impl Adding<'_> {
 
     /// Takes the member of `maps` for one map.
     fn empty(&mut self, position: usize, part: &Part, map: &MapType, json: &str) -> Result<(), ImportError> {
-        let read = || -> Result<_, String> {
+        let read = || -> Result<_, LineError> {
             let mut members = Object::parse(json)?;
             let highest = members.take("highest")?;
             let len: Option<u64> = members.decode("len", EFFECT_BYTES_MAX)?;
             members.end("it", "only `len` and `highest`, and a line for each entry")?;
             // An export of release 0.1.2 has the highest key of every map, and that may be one that had to be erased.
             let highest = if map.has_push { highest.map(|key| map.key.encode(key)) } else { None };
-            Ok((highest.transpose().map_err(|error| error.to_string())?, len))
+            Ok((highest.transpose()?, len))
         };
         let (highest, len) = read().map_err(|why| self.wrong(format!("`{}` is wrong: {why}", part.name)))?;
         self.planned.tally.add_field(self.number, part.name, len)?;
@@ -278,13 +279,13 @@ impl Adding<'_> {
         self.add(position, Some(key), if is_masked { "hidden" } else { "value" }, Vec::new(), action)
     }
 
-    fn key(&self, map: &MapType, json: &str) -> Result<Vec<u8>, String> {
+    fn key(&self, map: &MapType, json: &str) -> Result<Vec<u8>, LineError> {
         let key = map.key.encode(json);
         let is_masked = |key: &Vec<u8>| may_have_placeholder(json) && has_placeholder(json, key, &map.key);
         if key.as_ref().map_or_else(|error| error.mistake == Mistake::Placeholder, is_masked) {
-            return Err("it has hidden parts; use `casty put-back`, or remove the lines of this map and move it from `maps` to `hidden`".to_owned());
+            return Err(LineError::HiddenKey);
         }
-        key.map_err(|error| error.to_string())
+        Ok(key?)
     }
 
     /// Adds a wish for a field, or for the entry with this key.

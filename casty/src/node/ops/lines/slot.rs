@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use super::ImportError;
+use super::error::LineError;
 use super::line::LINE_MEMBERS_MAX;
 use super::parts::{ValueType, is_same};
 use super::path::{child, clear, overlap};
@@ -224,7 +225,7 @@ fn check_missing(edit: &Edit, mut value: Value, of: &ValueType) -> Result<(), Im
             let name = edit.steps.get(found).and_then(Value::name).unwrap_or_default();
             members.push((Value::Text(name.into()), Value::Null));
         }
-        _ => return Err(edit.wrong(NO_PART)),
+        _ => return Err(edit.wrong(LineError::NoPart)),
     }
     // Only the type knows whether the object is a map, or a struct whose member is misspelt.
     match of.strict().encode(&value.revealed().to_string()) {
@@ -258,8 +259,6 @@ fn check_members(given: &Value, taken: &Value) -> Result<(), JsonError> {
         _ => Ok(()),
     }
 }
-
-const NO_PART: &str = "the stored value has no such part; a hidden part and a set are changed only as a whole";
 
 fn too_large() -> String {
     format!(
@@ -329,9 +328,9 @@ fn keeps_hidden(edited: &Value, new: &Value) -> bool {
 }
 
 /// Applies one edit to a value.
-fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
+fn apply(edit: &Edit, value: &mut Value) -> Result<(), LineError> {
     let given = match &edit.action {
-        Action::Set(json) | Action::Unmask(json) => Some(json::parse(json).map_err(|error| error.to_string())?),
+        Action::Set(json) | Action::Unmask(json) => Some(json::parse(json)?),
         Action::Remove => None,
         Action::Keep | Action::Require(_) => return Ok(()),
     };
@@ -339,11 +338,11 @@ fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
         set(value, given.unwrap_or(Value::Null));
         return Ok(());
     };
-    let parent = way.iter().try_fold(value, child).ok_or(NO_PART)?;
+    let parent = way.iter().try_fold(value, child).ok_or(LineError::NoPart)?;
     let Some(given) = given else {
         // A repetition of the line would remove the next element of a list.
         let Value::Object(members) = parent else {
-            return Err("only a member can be removed; set a list as a whole".to_owned());
+            return Err(LineError::RemovalFromList);
         };
         members.retain(|(key, _)| key.name().is_none() || key.name() != last.name());
         return Ok(());
@@ -354,7 +353,7 @@ fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
     }
     match (parent, last.name()) {
         (Value::Object(members), Some(name)) => members.push((Value::Text(name.into()), given)),
-        _ => return Err(NO_PART.to_owned()),
+        _ => return Err(LineError::NoPart),
     }
     Ok(())
 }

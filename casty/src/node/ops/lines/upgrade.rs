@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::error::LineError;
 use super::line::{Body, Entry, Line, Member, Place, Whole};
 use super::values::{KEY_BYTES, VALUE_BYTES, may_have_placeholder, stored};
 use super::{ImportError, JsonLines};
@@ -16,10 +17,6 @@ use crate::state::visit::VisitFields;
 use crate::state::{Form, OldField, OldState, Persistent, RawMap, SortKey, StateError, Value, json};
 
 type Fields = Vec<(Box<str>, OldField)>;
-
-/// Nobody knows which parts an earlier type has hidden, or what a migration computes from them. So the text must not come near one.
-const TAKEN_PLACEHOLDER: &str =
-    "it has the text \"hidden\", which may end up in a hidden part; write the real value, or use `casty put-back`";
 
 /// The functions of an actor type that know its earlier versions.
 #[derive(Clone, Copy)]
@@ -44,7 +41,7 @@ pub(super) fn upgrade(of: &JsonLines, lines: &mut Vec<Line<'_>>) -> Result<(), I
         match &mut line.body {
             Body::Whole(whole) if whole.version < own => {
                 is_earlier = true;
-                migrate(of, whole).map_err(|cause| ImportError::wrong(line.number, cause))?;
+                migrate(of, whole).map_err(|cause| ImportError::wrong(line.number, cause.to_string()))?;
             }
             Body::Entry(entry) => {
                 // The entries in the later parts of this entity would pass for those of today.
@@ -73,7 +70,7 @@ pub(super) fn upgrade(of: &JsonLines, lines: &mut Vec<Line<'_>>) -> Result<(), I
 }
 
 /// Passes the fields of a line through the migrations. Its maps only get their names of today.
-fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
+fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), LineError> {
     let mut fields = Vec::new();
     for mut member in std::mem::take(&mut whole.members) {
         let today = of.layout.name_today(&member.name);
@@ -85,6 +82,7 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
             whole.members.push(member);
         }
     }
+
     let migrated = loop {
         let error = match (of.history.migrate)(whole.version, fields.clone()) {
             Ok(migrated) => break migrated,
@@ -96,9 +94,10 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
         };
         match fields.iter().position(is_filler) {
             Some(position) => fields.remove(position),
-            None => return Err(format!("its version {} cannot be migrated: {error}", whole.version)),
+            None => return Err(LineError::Migration(whole.version, Box::new(error))),
         };
     };
+
     // A migration may compute with each field that it does not pass on.
     let is_passed_on =
         |field: &OldField| migrated.iter().any(|(_, other)| other.bytes.as_ptr() == field.bytes.as_ptr());
@@ -107,7 +106,7 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
     for (name, OldField { bytes, form }) in migrated {
         let json = match form {
             Form::Stored if has_taken_placeholder && has_hidden_parts(of, &name, &bytes) => {
-                return Err(format!("its version {} cannot be migrated: {TAKEN_PLACEHOLDER}", whole.version));
+                return Err(LineError::MigratedPlaceholder(whole.version));
             }
             Form::Stored => json::of_bytes(VALUE_BYTES, &bytes),
             Form::Json | Form::Masked => String::from_utf8_lossy(&bytes).into_owned(),
@@ -161,19 +160,19 @@ impl Earlier<'_, '_> {
         }
     }
 
-    fn convert(&mut self, map: &str, from: u32, convert: &dyn Fn(&str) -> Result<Vec<u8>, String>) {
+    fn convert(&mut self, map: &str, from: u32, convert: &dyn Fn(&str) -> Result<Vec<u8>, LineError>) {
         for line in self.lines.iter_mut() {
             let Body::Entry(entry) = &mut line.body else { continue };
             if entry.map != map || entry.version != Some(from) {
                 continue;
             }
             let converted = match entry.is_masked {
-                true => Err("the line lacks its hidden values; use `casty put-back`".to_owned()),
+                true => Err(LineError::HiddenValues),
                 false => convert(&entry.value),
             };
             let converted = match converted {
                 Ok(bytes) if has_placeholder(&entry.value) && has_hidden_parts(self.of, map, &bytes) => {
-                    Err(TAKEN_PLACEHOLDER.to_owned())
+                    Err(LineError::TakenPlaceholder)
                 }
                 other => other,
             };
@@ -211,8 +210,8 @@ impl<A> VisitFields<A> for Earlier<'_, '_> {
 
     fn conversion<O: DeserializeOwned, V: InMap>(&mut self, map: &'static str, from: u32, convert: fn(O) -> V) {
         self.convert(map, from, &|json| {
-            let old = json::read(json, false, MAP_VALUE_BYTES_MAX).map_err(|error| error.to_string())?;
-            stored(&convert(old), false).map_err(|error| error.to_string())
+            let old = json::read(json, false, MAP_VALUE_BYTES_MAX)?;
+            Ok(stored(&convert(old), false)?)
         });
     }
 }

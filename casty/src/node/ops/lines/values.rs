@@ -22,7 +22,7 @@ pub(super) fn may_have_placeholder(json: &str) -> bool {
 }
 
 /// The JSON of a value.
-pub(super) enum Json {
+pub(crate) enum Json {
     Exact(String),
     /// Its hidden parts are replaced.
     Masked(String),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::error::EntityError;
 use super::values::{self, Json, Style};
 use super::{JsonLines, digits};
 use crate::actor::FromId;
@@ -23,7 +24,7 @@ const READABLE_LINE_BYTES: usize = 23 << 20;
 
 /// Why the lines of an entity are missing or incomplete. No error has a value of the state.
 pub(crate) enum Unwritten {
-    Entity(String),
+    Entity(EntityError),
     Output(io::Error),
 }
 
@@ -36,12 +37,10 @@ pub(super) type WriteEntity = fn(&JsonLines, &EntityId, &Encoded, &mut dyn Write
 pub(super) fn entity<A: Persistent + FromId>(
     lines: &JsonLines,
     id: &EntityId,
-    (state, events): &Encoded,
+    state: &Encoded,
     out: &mut dyn Write,
 ) -> Result<u64, Unwritten> {
-    let failed = |why: &str| Unwritten::Entity(why.to_owned());
-    let mut actor = A::create(id).ok_or_else(|| failed("it has no `new(EntityId)`"))?;
-    state::rebuild(&mut actor, state, events).map_err(|_| failed("this program cannot decode or migrate its state"))?;
+    let actor = rebuild::<A>(id, state).map_err(Unwritten::Entity)?;
     let begin = format!(r#"{{"type":{},"id":{}"#, quoted(&lines.entity_type), quoted(id.as_str()));
     let head = |is_short| {
         let mut head = Head { actor: &actor, members: Members::of(lines), is_short };
@@ -56,6 +55,14 @@ pub(super) fn entity<A: Persistent + FromId>(
     let mut entries = Entries { actor: &actor, lines, begin: &begin, out, written: Ok(0) };
     A::__visit(&mut entries);
     entries.written
+}
+
+/// Creates an actor with a stored state.
+pub(super) fn rebuild<A: Persistent + FromId>(id: &EntityId, (state, events): &Encoded) -> Result<A, EntityError> {
+    let mut actor = A::create(id).ok_or(EntityError::NoConstructor)?;
+    // The error may quote a value.
+    state::rebuild(&mut actor, state, events).map_err(|_| EntityError::Undecodable)?;
+    Ok(actor)
 }
 
 pub(super) fn quoted(text: &str) -> String {
@@ -106,10 +113,10 @@ impl<'a> Members<'a> {
 
     fn line(&self, begin: &str) -> Result<String, Unwritten> {
         if let Some(name) = self.unserializable {
-            return Err(Unwritten::Entity(format!("its field `{name}` cannot be serialized")));
+            return Err(Unwritten::Entity(EntityError::Field(name)));
         }
         if self.fields.len() + self.maps.len() + self.hidden.len() != self.lines.layout.fields.len() {
-            return Err(Unwritten::Entity("only `#[persistent]` lists the fields of a state".to_owned()));
+            return Err(Unwritten::Entity(EntityError::NoFields));
         }
         let mut line =
             format!(r#"{begin},"version":{},"fields":{{{}}}"#, self.lines.layout.version, self.fields.join(","));
@@ -198,14 +205,14 @@ impl<A> VisitFields<A> for Entries<'_, A> {
 fn write_entries(
     lines: &JsonLines,
     begin: &str,
-    map: &str,
+    map: &'static str,
     entries: &mut dyn Iterator<Item = Option<(Json, Json)>>,
     out: &mut dyn Write,
 ) -> Result<u64, Unwritten> {
     let name = quoted(map);
     let mut written = 0;
     for entry in entries {
-        let unreadable = || Unwritten::Entity(format!("an entry of its map `{map}` cannot be decoded"));
+        let unreadable = || Unwritten::Entity(EntityError::Entry(map));
         let (key, member, value) = match entry.ok_or_else(unreadable)? {
             (Json::Exact(key), Json::Exact(value)) => (key, "value", value),
             (Json::Exact(key) | Json::Masked(key), Json::Exact(value) | Json::Masked(value)) => (key, "hidden", value),
@@ -223,15 +230,15 @@ pub(crate) fn readable(
     lines: &JsonLines,
     types: &EntityTypes,
     entries: ReadPage<'_>,
-) -> Result<Encoded, &'static str> {
+) -> Result<Encoded, EntityError> {
     let layout = lines.layout;
     if version_of(&state) > Some(layout.version) {
         let needed = types.needed_by(tag(&lines.entity_type), &state, &events, entries);
-        if needed.map_err(|_| "its entries cannot be read")? > layout.version {
-            return Err("a newer program has stored it; ask one of its nodes");
+        if needed.map_err(|_| EntityError::UnreadableEntries)? > layout.version {
+            return Err(EntityError::Newer);
         }
         // After a rollback, this program sees only some of the fields.
-        narrow(&mut state, layout).map_err(|_| "its stored state is damaged")?;
+        narrow(&mut state, layout).map_err(|_| EntityError::Damaged)?;
     }
     Ok((state, events))
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::program::Program;
+use super::program::{Program, RenderError};
 use crate::base::{bucket_of, label, line};
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{Mark, Marked, ReadEntity, RowRefusal, Settled};
@@ -35,13 +35,13 @@ impl Delivery {
             let Some((name, mirrored)) = program.types.get(&entity.entity_type) else { continue };
             let rendered = match &entity.state {
                 Some(state) => catch_unwind(AssertUnwindSafe(|| mirrored.render(types, entity, state)))
-                    .unwrap_or(Err("the program has panicked while it decoded the entity; see the log")),
+                    .unwrap_or(Err(RenderError::Panicked)),
                 None => Ok(vec![(Marked::Fields, Ok(Change::Deleted))]),
             };
             let changes = match rendered {
                 Ok(changes) => changes,
                 Err(why) => {
-                    delivery.refuse_entity(index, why);
+                    delivery.refuse_entity(index, &why.to_string());
                     continue;
                 }
             };

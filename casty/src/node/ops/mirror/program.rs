@@ -5,8 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::MirrorError;
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal, Shape};
+#[cfg(feature = "export")]
+use crate::node::ops::lines::error::EntityError;
 use crate::storage::mirror::{Change, Sink, Source, TypeSchema};
 
 pub(super) struct Program {
@@ -20,14 +23,28 @@ pub(super) struct Program {
 /// The changes of one entity in the order of a batch, each with the row from which it stems.
 pub(crate) type Rendered = Vec<(Marked, Result<Change, RowRefusal>)>;
 
+/// Why an entity has no rows for the sink.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RenderError {
+    #[cfg(feature = "export")]
+    #[error(transparent)]
+    Entity(EntityError),
+    #[error("a newer program has stored it; deploy that program on all nodes")]
+    Newer,
+    #[error("one of its fields cannot be serialized")]
+    Field,
+    #[error("the program has panicked while it decoded the entity; see the log")]
+    Panicked,
+}
+
 /// The code that decodes the entities of one type.
 pub(crate) trait MirroredType: Send + Sync {
     fn schema(&self) -> TypeSchema;
 
     fn maps(&self) -> MapsOfType;
 
-    /// Fails with a cause and a remedy if the type cannot be mirrored in this cluster.
-    fn check(&self, types: &EntityTypes) -> Result<(), &'static str>;
+    /// Fails if the type cannot be mirrored in this cluster.
+    fn check(&self, types: &EntityTypes) -> Result<(), MirrorError>;
 
     /// Decodes an entity that has this state. No error has a value of the state. This runs code of the program, and may panic.
     fn render(
@@ -35,5 +52,5 @@ pub(crate) trait MirroredType: Send + Sync {
         types: &EntityTypes,
         entity: &ReadEntity,
         state: &(Bytes, Vec<Bytes>),
-    ) -> Result<Rendered, &'static str>;
+    ) -> Result<Rendered, RenderError>;
 }

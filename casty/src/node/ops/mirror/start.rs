@@ -14,6 +14,8 @@ use crate::codec::{encode, tag};
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
 use crate::node::ops::lines::JsonLines;
+#[cfg(feature = "export")]
+use crate::node::ops::lines::mirrored::Mirrored;
 use crate::storage::mirror::{Sink, Source};
 
 /// The default space for the marks of one mirror in one group.
@@ -41,7 +43,7 @@ impl StartMirror {
     #[cfg(feature = "export")]
     #[expect(clippy::should_implement_trait, reason = "this is no sum")]
     pub fn add(mut self, lines: JsonLines) -> Self {
-        self.types.push(lines.mirrored());
+        self.types.push(Box::new(Mirrored::new(lines)));
         self
     }
 
@@ -91,7 +93,7 @@ impl StartMirror {
         for mirrored in self.types {
             let schema = mirrored.schema();
             let refused = |why| MirrorError::Type { entity_type: schema.name.clone(), why };
-            mirrored.check(self.mirroring.replicas.entity_types()).map_err(refused)?;
+            mirrored.check(self.mirroring.replicas.entity_types())?;
             if types.insert(tag(&schema.name), (schema.name.as_str().into(), mirrored)).is_some() {
                 return Err(refused("it is added twice; remove one `add`"));
             }

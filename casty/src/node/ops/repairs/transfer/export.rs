@@ -10,12 +10,13 @@ use tokio::runtime::Handle;
 
 use super::sources::{Backup, Live, Source, Stored};
 use crate::actor::Env;
-use crate::base::{EntityId, Level, label, line};
+use crate::base::{BoxError, EntityId, Level, label, line};
 use crate::codec::{stack, tag};
 use crate::entity::EntityTypes;
 use crate::node::ops::handle::Monitor;
-use crate::node::ops::lines::JsonLines;
+use crate::node::ops::lines::error::EntityError;
 use crate::node::ops::lines::write::Unwritten;
+use crate::node::ops::lines::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::offline::inspection::tables_of_backup;
 use crate::state::Restoring;
@@ -92,7 +93,9 @@ impl Export {
         self.lines.has_checks = repairs.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
-        self.lines.check_exceptions().map_err(|why| MonitorError::Refused(failed(&why)))?;
+        if self.lines.has_unknown_exception {
+            return Err(MonitorError::Refused(failed(&UNKNOWN_EXCEPTION)));
+        }
         let env = repairs.core.env().clone();
         let types = repairs.monitoring.entity_types().clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {
@@ -117,7 +120,7 @@ impl Export {
         summary: &mut ExportSummary,
     ) -> Result<(), MonitorError> {
         let name = label(&self.lines.entity_type);
-        let unavailable = |why: String| MonitorError::Unavailable(format!("cannot export `{name}`: {}", line(&why)));
+        let unavailable = |why: BoxError| MonitorError::Unavailable(format!("cannot export `{name}`: {}", line(&why)));
         let mut is_found = false;
         while let Some(stored) = source.next().map_err(unavailable)? {
             is_found = true;
@@ -127,7 +130,7 @@ impl Export {
                     summary.entities += 1;
                     summary.entries += entries;
                 }
-                Err(Unwritten::Output(error)) => return Err(unavailable(error.to_string())),
+                Err(Unwritten::Output(error)) => return Err(unavailable(error.into())),
                 Err(Unwritten::Entity(why)) => {
                     summary.failed += 1;
                     add_name(&mut summary.errors, format!("cannot export {entity}: {why}"));
@@ -157,12 +160,11 @@ impl Export {
         stored: &Stored,
         out: &mut dyn Write,
     ) -> Result<u64, Unwritten> {
-        let failed = |why: &str| Unwritten::Entity(why.to_owned());
-        let state = stored.readable(&self.lines, types).map_err(failed)?;
+        let state = stored.readable(&self.lines, types).map_err(Unwritten::Entity)?;
         let _inside = env.enter();
         let _maps = Restoring::with(stored.entries.clone());
         let written = catch_unwind(AssertUnwindSafe(|| (self.lines.write)(&self.lines, &stored.id, &state, out)));
-        written.unwrap_or_else(|_| Err(failed("the program has panicked, or its entries cannot be read; see the log")))
+        written.unwrap_or(Err(Unwritten::Entity(EntityError::Panicked)))
     }
 }
 

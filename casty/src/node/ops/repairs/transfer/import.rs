@@ -15,7 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::sources::{READ_AHEAD_MAX, Reader, Stored};
-use super::undo::only_adding;
+use super::undo::{has_state_of, only_adding};
 use crate::actor::{AskError, AskFailure, Env};
 use crate::base::{EntityId, Level, ThreadRng, label, line};
 use crate::codec::{stack, tag};
@@ -292,7 +292,7 @@ impl Import {
             }
             other => failed(describe(other)),
         })?;
-        match undo.has_state_of(inspector, &planned.id).await {
+        match has_state_of(undo, inspector, &planned.id).await {
             Ok(true) => Ok(Put::IfStamp(stamp, replacement, amendment)),
             Ok(false) => Err(Stop::Skipped(planned.id.clone())),
             Err(error) => Err(failed(unread(error).to_string())),

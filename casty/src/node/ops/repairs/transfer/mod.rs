@@ -3,7 +3,7 @@
 pub(crate) mod export;
 pub(crate) mod import;
 mod sources;
-mod undo;
+pub(crate) mod undo;
 
 use super::Repairs;
 use crate::base::{Level, label};

@@ -13,6 +13,7 @@ use crate::codec::fields::{StateBytes, version_of};
 use crate::entity::table::{Committed, EntryPage, IdRange, Row, SharedState};
 use crate::entity::{EntityTypes, Inspector, ScanError};
 use crate::node::ops::lines::JsonLines;
+use crate::node::ops::lines::error::EntityError;
 use crate::node::ops::lines::write::{Encoded, readable};
 use crate::state::{StoredEntries, maps_in, page_of, split_name};
 
@@ -23,7 +24,7 @@ pub(super) const READ_AHEAD_MAX: usize = 32;
 const READS_MAX: usize = 4;
 
 /// Reads the first entries in a span of the map with this id.
-type Fetch = Box<dyn Fn(u64, Span, Direction) -> Result<EntryPage, String> + Send + Sync>;
+type Fetch = Box<dyn Fn(u64, Span, Direction) -> Result<EntryPage, BoxError> + Send + Sync>;
 
 pub(super) struct Stored {
     pub(super) id: EntityId,
@@ -42,9 +43,9 @@ impl Stored {
     }
 
     /// Returns the state with the fields that this program knows. This may wait for the entries of its maps.
-    pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, &'static str> {
-        let too_large = "its state and its events are too large to send between nodes; export it from a backup";
-        readable(self.state.clone().ok_or(too_large)?, lines, types, &|map, span| page_of(&*self.entries, map, span))
+    pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, EntityError> {
+        let state = self.state.clone().ok_or(EntityError::TooLarge)?;
+        readable(state, lines, types, &|map, span| page_of(&*self.entries, map, span))
     }
 }
 
@@ -77,10 +78,10 @@ impl StoredEntries for Entries {
 }
 
 pub(super) trait Source {
-    fn next(&mut self) -> Result<Option<Stored>, String>;
+    fn next(&mut self) -> Result<Option<Stored>, BoxError>;
 
     /// Returns whether the maps of an entity are no longer those of this state.
-    fn has_changed(&self, id: &EntityId, state: &[u8]) -> Result<bool, String>;
+    fn has_changed(&self, id: &EntityId, state: &[u8]) -> Result<bool, BoxError>;
 }
 
 /// The running cluster.
@@ -106,9 +107,9 @@ impl Live {
 }
 
 impl Source for Live {
-    fn next(&mut self) -> Result<Option<Stored>, String> {
+    fn next(&mut self) -> Result<Option<Stored>, BoxError> {
         loop {
-            match self.runtime.block_on(self.entities.try_next()).map_err(|error| error.to_string())? {
+            match self.runtime.block_on(self.entities.try_next())? {
                 // It was deleted after it was listed.
                 Some(None) => {}
                 next => return Ok(next.flatten()),
@@ -116,8 +117,8 @@ impl Source for Live {
         }
     }
 
-    fn has_changed(&self, id: &EntityId, state: &[u8]) -> Result<bool, String> {
-        let now = self.runtime.block_on(self.inspector.committed(id)).map_err(|error| error.to_string())?;
+    fn has_changed(&self, id: &EntityId, state: &[u8]) -> Result<bool, BoxError> {
+        let now = self.runtime.block_on(self.inspector.committed(id))?;
         Ok(!has_same_maps(now.as_ref(), state))
     }
 }
@@ -189,9 +190,7 @@ impl Reader {
     ) -> Stored {
         let owner = id.clone();
         let fetch = Box::new(move |map, span, direction| {
-            self.runtime
-                .block_on(self.inspector.entries(&owner, map, span, direction))
-                .map_err(|error| error.to_string())
+            self.runtime.block_on(self.inspector.entries(&owner, map, span, direction)).map_err(BoxError::from)
         });
         let entries = Arc::new(Entries { whole, fetch });
         Stored { id, state: committed.state, records: committed.records, entries, may_change }
@@ -259,7 +258,7 @@ impl Backup {
             let rows = table.rows.clone();
             let owner = id.clone();
             let fetch = Box::new(move |map, span: Span, direction| {
-                rows.entries(entity_type, owner.as_str(), map, &span, direction).map_err(|error| error.to_string())
+                rows.entries(entity_type, owner.as_str(), map, &span, direction).map_err(BoxError::from)
             });
             let entries = Arc::new(Entries { whole: BTreeMap::new(), fetch });
             return Ok(Some(Stored { id, state: Some((state, events)), records: version, entries, may_change: false }));
@@ -268,11 +267,11 @@ impl Backup {
 }
 
 impl Source for Backup {
-    fn next(&mut self) -> Result<Option<Stored>, String> {
-        self.read_next().map_err(|error| error.to_string())
+    fn next(&mut self) -> Result<Option<Stored>, BoxError> {
+        self.read_next().map_err(BoxError::from)
     }
 
-    fn has_changed(&self, _: &EntityId, _: &[u8]) -> Result<bool, String> {
+    fn has_changed(&self, _: &EntityId, _: &[u8]) -> Result<bool, BoxError> {
         Ok(false)
     }
 }

@@ -19,64 +19,64 @@ use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::archive::ClusterArchive;
 use crate::state::maps_in;
 
-impl UndoPoint {
-    pub(crate) async fn make(
-        archive: &ClusterArchive,
-        inspector: &Inspector,
-        ids: Vec<EntityId>,
-    ) -> Result<Self, MonitorError> {
-        let before = archive.point().await?;
-        let read = |id: EntityId| async move { Fingerprint::read(inspector, &id).await.map(|it| (id, it)) }.boxed();
-        let reads = stream::iter(ids).map(read).buffered(READ_AHEAD_MAX).boxed();
-        let mut fingerprints: BTreeMap<_, _> = reads.try_collect().await?;
-        let point = archive.point().await?;
-        // A fingerprint is that of the point only if its entity was not written between the two.
-        let written = archive.reader()?.written(&inspector.declaration.name, before.into(), point.into()).await?;
-        for entity in written.entities {
-            fingerprints.remove(&EntityId::from(entity.id));
-        }
-        Ok(Self { point, fingerprints: Arc::new(fingerprints) })
-    }
+/// Makes a point of the archive, and notes the states that it has of these entities.
+pub(crate) async fn make_undo_point(
+    archive: &ClusterArchive,
+    inspector: &Inspector,
+    ids: Vec<EntityId>,
+) -> Result<UndoPoint, MonitorError> {
+    let before = archive.point().await?;
+    let read = |id: EntityId| async move { fingerprint(inspector, &id).await.map(|it| (id, it)) }.boxed();
+    let reads = stream::iter(ids).map(read).buffered(READ_AHEAD_MAX).boxed();
+    let mut fingerprints: BTreeMap<_, _> = reads.try_collect().await?;
+    let point = archive.point().await?;
 
-    /// Returns whether the point is known to have the committed state of an entity.
-    pub(super) async fn has_state_of(&self, inspector: &Inspector, id: &EntityId) -> Result<bool, ScanError> {
-        let Some(known) = self.fingerprints.get(id) else { return Ok(false) };
-        Ok(*known == Fingerprint::read(inspector, id).await?)
+    // A fingerprint is that of the point only if its entity was not written between the two.
+    let written = archive.reader()?.written(&inspector.declaration.name, before.into(), point.into()).await?;
+    for entity in written.entities {
+        fingerprints.remove(&EntityId::from(entity.id));
     }
+    Ok(UndoPoint { point, fingerprints: Arc::new(fingerprints) })
 }
 
-impl Fingerprint {
-    async fn read(inspector: &Inspector, id: &EntityId) -> Result<Self, ScanError> {
-        let mut hash = XxHash3_128::new();
-        let Some(committed) = inspector.committed(id).await? else { return Ok(Self(hash.finish_128())) };
-        let mut add = |bytes: &[u8]| {
-            hash.write(&bytes.len().to_le_bytes());
-            hash.write(bytes);
-        };
-        let Some((state, events)) = committed.state else {
-            // The state and its events are too large to send between nodes.
-            add(&committed.records.to_le_bytes());
-            add(&committed.bytes.to_le_bytes());
-            return Ok(Self(hash.finish_128()));
-        };
-        add(&state);
-        for event in &events {
-            add(event);
-        }
-        // After a delete, a new map can have the same field as the old one, and other entries.
-        for map in maps_in(&state) {
-            let mut rest = Some(Span::default());
-            while let Some(span) = rest {
-                let page = inspector.entries(id, map, span, Direction::Up).await?;
-                for (key, entry) in &page.entries {
-                    add(key);
-                    add(entry);
-                }
-                rest = page.rest;
-            }
-        }
-        Ok(Self(hash.finish_128()))
+/// Returns whether the point is known to have the committed state of an entity.
+pub(super) async fn has_state_of(undo: &UndoPoint, inspector: &Inspector, id: &EntityId) -> Result<bool, ScanError> {
+    let Some(known) = undo.fingerprints.get(id) else { return Ok(false) };
+    Ok(*known == fingerprint(inspector, id).await?)
+}
+
+async fn fingerprint(inspector: &Inspector, id: &EntityId) -> Result<Fingerprint, ScanError> {
+    let mut hash = XxHash3_128::new();
+    let Some(committed) = inspector.committed(id).await? else { return Ok(Fingerprint(hash.finish_128())) };
+    let mut add = |bytes: &[u8]| {
+        hash.write(&bytes.len().to_le_bytes());
+        hash.write(bytes);
+    };
+
+    let Some((state, events)) = committed.state else {
+        // The state and its events are too large to send between nodes.
+        add(&committed.records.to_le_bytes());
+        add(&committed.bytes.to_le_bytes());
+        return Ok(Fingerprint(hash.finish_128()));
+    };
+    add(&state);
+    for event in &events {
+        add(event);
     }
+
+    // After a delete, a new map can have the same field as the old one, and other entries.
+    for map in maps_in(&state) {
+        let mut rest = Some(Span::default());
+        while let Some(span) = rest {
+            let page = inspector.entries(id, map, span, Direction::Up).await?;
+            for (key, entry) in &page.entries {
+                add(key);
+                add(entry);
+            }
+            rest = page.rest;
+        }
+    }
+    Ok(Fingerprint(hash.finish_128()))
 }
 
 /// Returns a write that is applied only if the entity has none of its entries.
