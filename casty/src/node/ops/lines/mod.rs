@@ -15,7 +15,6 @@ pub(super) mod error;
 mod kinds;
 mod legible;
 mod line;
-pub(super) mod mirrored;
 mod parts;
 mod path;
 pub(super) mod plan;
@@ -25,8 +24,8 @@ mod slot;
 pub(super) mod tally;
 pub(super) mod undo;
 mod upgrade;
-mod values;
-mod visit;
+pub(super) mod values;
+pub(super) mod visit;
 pub(super) mod write;
 
 use std::collections::BTreeSet;

@@ -26,7 +26,7 @@ pub(crate) trait Receiver {
 }
 
 /// Returns the JSON of a stored key or entry, if it can be decoded.
-pub(super) type Decode<'a, T> = &'a dyn Fn(&[u8]) -> Option<T>;
+pub(crate) type Decode<'a, T> = &'a dyn Fn(&[u8]) -> Option<T>;
 
 /// The functions that depend on the type of the actor.
 #[derive(Clone, Copy)]

@@ -65,7 +65,7 @@ pub(super) fn rebuild<A: Persistent + FromId>(id: &EntityId, (state, events): &E
     Ok(actor)
 }
 
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

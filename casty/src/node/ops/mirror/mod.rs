@@ -10,6 +10,8 @@ mod handle;
 mod meters;
 pub(crate) mod orders;
 pub(crate) mod program;
+#[cfg(feature = "export")]
+mod render;
 mod start;
 pub(crate) mod status;
 

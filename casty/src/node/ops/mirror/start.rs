@@ -8,14 +8,14 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::program::{MirroredType, Program};
+#[cfg(feature = "export")]
+use super::render::Mirrored;
 use super::{Mirror, MirrorError, Mirroring};
 use crate::base::stable_hash;
 use crate::codec::{encode, tag};
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
 use crate::node::ops::lines::JsonLines;
-#[cfg(feature = "export")]
-use crate::node::ops::lines::mirrored::Mirrored;
 use crate::storage::mirror::{Sink, Source};
 
 /// The default space for the marks of one mirror in one group.

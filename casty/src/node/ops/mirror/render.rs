@@ -2,26 +2,26 @@
 
 use bytes::Bytes;
 
-use super::values::Json;
-use super::visit::{Decode, Receiver};
-use super::write::{Encoded, quoted, readable};
-use super::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::base::{Page, label};
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal};
+use crate::node::ops::lines::values::Json;
+use crate::node::ops::lines::visit::{Decode, Receiver};
+use crate::node::ops::lines::write::{Encoded, quoted, readable};
+use crate::node::ops::lines::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::node::ops::mirror::MirrorError;
 use crate::node::ops::mirror::program::{MirroredType, RenderError, Rendered};
 use crate::state::RawMap;
 use crate::storage::mirror::{Change, Field, MapHeader, MapSchema, TypeSchema};
 
-pub(crate) struct Mirrored {
+pub(super) struct Mirrored {
     lines: JsonLines,
     /// The maps whose default has entries. An entity of an earlier version has these entries, and has not stored them.
     filled_defaults: Vec<&'static str>,
 }
 
 impl Mirrored {
-    pub(crate) fn new(lines: JsonLines) -> Self {
+    pub(super) fn new(lines: JsonLines) -> Self {
         Self { filled_defaults: (lines.legible.filled_defaults)(), lines }
     }
 }
