@@ -8,6 +8,8 @@ pub use crate::entity::table::RemainsKind;
 pub use crate::node::ops::handle::Monitor;
 pub use crate::node::ops::handle::audit::AuditedChange;
 #[cfg(feature = "export")]
+pub use crate::node::ops::handle::export::Export;
+#[cfg(feature = "export")]
 pub use crate::node::ops::lines::{
     Before, EntityDiff, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, MapDiff, Overwritten,
     UndoPoint, ValueDiff,
@@ -34,6 +36,6 @@ pub use crate::node::ops::monitor::view::{
 #[cfg(feature = "export")]
 pub use crate::node::ops::repairs::erasure::remains::Remains;
 #[cfg(feature = "export")]
-pub use crate::node::ops::repairs::transfer::export::{Export, ExportSummary};
+pub use crate::node::ops::repairs::transfer::export::ExportSummary;
 pub use crate::node::ops::report::{Finding, MonitorError, Status};
 pub use crate::node::ops::restore::backup::BackupReport;

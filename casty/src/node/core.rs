@@ -18,7 +18,7 @@ use super::links::NodeLinks;
 use super::readiness::Readiness;
 use super::tasks::Tasks;
 use crate::actor::{ActorSystem, Env};
-use crate::base::{NodeId, NodeKey};
+use crate::base::{GroupId, NodeId, NodeKey};
 use crate::entity::{Leading, Router};
 use crate::raft::Host;
 use crate::storage::Stores;
@@ -199,6 +199,12 @@ impl Core {
     /// Returns whether a node is this one, or a member with an open link.
     pub(super) fn reaches(&self, node: NodeKey) -> bool {
         node == self.me() || self.links.reaches(node)
+    }
+
+    /// Returns the leader of a group from its announcement, or from the replica on this node.
+    pub(super) fn known_leader(&self, group: GroupId) -> Option<NodeKey> {
+        let followed = || self.host.group(group)?.leadership().borrow().leader;
+        self.router.leader(group).map(|leading| leading.leader).or_else(followed).map(|leader| leader.node)
     }
 
     /// Returns the last announcement of this node's leadership of the meta group.

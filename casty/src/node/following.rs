@@ -98,7 +98,7 @@ impl Inner {
             self.core.agreed().clone(),
             self.names.assigned().clone(),
         );
-        Box::new(meta.with_archive(self.archiving.published()).with_audit(self.monitoring.audit_record().clone()))
+        Box::new(meta.with_archive(self.archiving.published()).with_audit(self.monitoring.audit.published().clone()))
     }
 
     /// Opens and closes groups until the node stops.

@@ -45,7 +45,7 @@ impl Inbound for Dispatch {
             Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machines.copies().receive(from, message)),
             Kind::DESK => decode_control(&body).map(|message| inner.gateway.receive(from, message)),
             Kind::NODE => decode_control(&body).map(|control| inner.control_received(from, control)),
-            Kind::QUERY => decode_control(&body).map(|query| inner.monitoring.receive(from, query)),
+            Kind::QUERY => decode_control(&body).map(|query| inner.monitoring.queries.receive(from, query)),
             Kind::BACKUP => inner.backups.receive(from, body),
             Kind::CALL | Kind::ANSWER | Kind::ACTOR | Kind::ITEM | Kind::TOPIC => {
                 inner.hub.handle_frame(from, kind, &body)
@@ -95,7 +95,7 @@ impl Inbound for Dispatch {
                 inner.entity_types.steering().link_down(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
-                inner.monitoring.outdate_report();
+                inner.monitoring.reports.outdate();
             }
             PeerEvent::MemberUp(member) => {
                 tracing::info!(node = %label(&member.id), addr = %label(&member.addr), "a node is up");

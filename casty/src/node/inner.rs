@@ -16,6 +16,7 @@ use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
 use super::cluster::replicas::Replicas;
 use super::core::Core;
+use super::ops::handle::Parts;
 use super::ops::meters::Meters;
 use super::ops::mirror::Mirroring;
 use super::ops::monitor::Monitoring;
@@ -82,6 +83,7 @@ pub(crate) struct Inner {
     pub(super) gateway: Arc<Gateway>,
     pub(super) monitoring: Arc<Monitoring>,
     pub(super) repairs: Arc<Repairs>,
+    pub(super) handle_parts: Arc<Parts>,
     pub(super) meters: Arc<Meters>,
 }
 
@@ -102,12 +104,12 @@ impl Inner {
                 Ok(()) = learned.changed() => self.programs.announce(None),
                 Ok(()) = steering.changed() => {
                     self.announce(None);
-                    self.monitoring.outdate_report();
+                    self.monitoring.reports.outdate();
                     self.reconciler.wake();
                 }
                 _ = announce.tick() => {
                     self.announce(None);
-                    self.monitoring.begin_counts();
+                    self.monitoring.watches.begin_counts();
                     self.carry_out(self.admission.check_viability());
                     let has_leader = self.core.router().leader(GroupId::META).is_some();
                     self.carry_out(self.core.topology().and_then(|now| self.admission.check_loss(&now, has_leader)));

@@ -114,6 +114,6 @@ impl Node {
 
     /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
     pub fn monitor(&self) -> Monitor {
-        self.inner.monitoring.monitor(std::sync::Arc::downgrade(&self.inner.repairs))
+        Monitor::new(&self.inner.handle_parts)
     }
 }

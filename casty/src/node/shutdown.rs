@@ -101,7 +101,7 @@ impl Node {
             None => None,
         };
         if !at_once {
-            self.inner.monitoring.leave_past().await;
+            self.inner.monitoring.past.save().await;
         }
         self.inner.hub.close(&NotReady::ShutDown.to_string());
         self.inner.core.router().close(&NotReady::ShutDown.to_string());

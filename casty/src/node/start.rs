@@ -24,9 +24,11 @@ use super::core::Core;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
+use super::ops::handle::Parts;
 use super::ops::meters::Meters;
 use super::ops::mirror::Mirroring;
 use super::ops::monitor::Monitoring;
+use super::ops::monitor::own::DataCopies;
 use super::ops::repairs::Repairs;
 use super::ops::repairs::compaction::Compaction;
 use super::ops::repairs::erasure::Erasure;
@@ -172,8 +174,8 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.ready.clone().tell_expectations());
     inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
     inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
-    inner.core.tasks().spawn(inner.monitoring.clone().take_over_past());
-    inner.monitoring.watch_room();
+    inner.core.tasks().spawn(inner.monitoring.past.clone().take_over());
+    inner.monitoring.room.start();
     inner.core.tasks().spawn(inner.repairs.clone().expire_audit());
 }
 
@@ -239,18 +241,18 @@ fn assemble(
     let mirroring = Mirroring::new(core.clone(), replicas.clone(), config);
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
-    let monitoring = Monitoring::new(
-        core.clone(),
-        replicas.clone(),
-        reconciler.clone(),
-        ready.clone(),
-        backups.clone(),
-        archiving.clone(),
-        mirroring.clone(),
-        config,
-    );
+    let copies = DataCopies { backups: backups.clone(), archiving: archiving.clone(), mirroring: mirroring.clone() };
+    let monitoring =
+        Monitoring::new(core.clone(), replicas.clone(), reconciler.clone(), ready.clone(), copies.clone(), config);
     let erasure = Erasure::new(core.clone(), replicas.clone(), compaction.clone(), archiving.clone());
     let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone(), erasure.clone());
+    let handle_parts = Arc::new(Parts {
+        core: core.clone(),
+        ready: ready.clone(),
+        copies,
+        monitoring: monitoring.clone(),
+        repairs: repairs.clone(),
+    });
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
         Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);
@@ -282,6 +284,7 @@ fn assemble(
         ready,
         monitoring,
         repairs,
+        handle_parts,
         meters,
         departure,
         hand_over,

@@ -107,13 +107,13 @@ impl Meters {
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
-            self.monitoring.check_certificate().await;
+            self.monitoring.own.check_certificate().await;
             self.measure_once(&gauges);
             self.ping();
             self.measure_concerns(&gauges);
-            self.monitoring.measure_faults();
-            self.monitoring.record_history();
-            self.monitoring.record_period();
+            self.monitoring.own.measure_faults();
+            self.monitoring.watches.history.record();
+            self.monitoring.sampler.record_period();
         }
     }
 
@@ -151,8 +151,8 @@ impl Meters {
         gauges.transfers.set(self.core.host().transfers() as f64);
         gauges.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
         // One node counts for the whole cluster. While a group does not answer, the last count stays.
-        let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() {
-            self.monitoring.count_stuck().map(|stuck| stuck.count)
+        let stuck = if self.core.leads_meta() && self.monitoring.watches.signals.has_monitor() {
+            self.monitoring.stuck.count().map(|stuck| stuck.count)
         } else {
             Some(0)
         };
@@ -191,11 +191,11 @@ impl Meters {
     }
 
     fn measure_concerns(&self, gauges: &Gauges) {
-        let concerns = self.monitoring.concerns();
+        let concerns = self.monitoring.own.concerns();
         let flag = |is_set: bool| f64::from(u8::from(is_set));
         gauges.expected.set(f64::from(concerns.expected_size));
         gauges.held.set(flag(concerns.holds_reminders));
-        gauges.pauses.set(self.monitoring.entity_types().steering().controls().pauses.len() as f64);
+        gauges.pauses.set(self.monitoring.own.entity_types().steering().controls().pauses.len() as f64);
         gauges.other_cluster.set(flag(concerns.other_cluster.is_some()));
         gauges.renewal.set(flag(concerns.certificate.as_ref().is_some_and(|it| it.is_due || it.fault.is_some())));
         if let Some(certificate) = &concerns.certificate {

@@ -8,9 +8,7 @@ use rand::RngExt;
 
 use super::Monitor;
 use crate::base::{ThreadRng, label, line};
-use crate::ledger::millis;
-use crate::node::cluster::meta::Verdict;
-use crate::node::cluster::meta::audit::{Act, AuditOutcome, Change, Targets};
+use crate::node::cluster::meta::audit::{Act, AuditOutcome, Targets};
 use crate::node::ops::report::MonitorError;
 
 /// A change that is written to the [audit record](Monitor::audit). The admin service of casty-http does that for its requests. The other
@@ -48,7 +46,7 @@ impl AuditedChange {
             request: ThreadRng.random(),
             act: Act {
                 by: Some(label(&by).to_string()),
-                node: monitor.node_id().clone(),
+                node: monitor.id.clone(),
                 action: label(&action).to_string(),
                 detail: line(&detail).to_string(),
             },
@@ -79,18 +77,8 @@ impl AuditedChange {
     pub fn begin(&mut self) -> BoxFuture<'_, Result<Option<u64>, MonitorError>> {
         async move {
             let repairs = self.monitor.repairs()?;
-            // They matter only after a crash, and would double the cost of a large change.
-            self.intended.drop_hashes();
-            let begin = Change::Begin {
-                request: self.request,
-                time_ms: millis(repairs.core.env().now()),
-                act: self.act.clone().into(),
-                continues: self.continues,
-                intended: self.intended.clone(),
-            };
-            if let Some(Verdict::Recorded(number)) = repairs.write_audit(begin).await? {
-                self.number = Some(number);
-            }
+            let begun = repairs.begin_entry(self.request, &self.act, self.continues, self.intended.clone()).await?;
+            self.number = begun.or(self.number);
             Ok(self.number)
         }
         .boxed()
@@ -113,23 +101,9 @@ impl AuditedChange {
     /// Fails like [`begin`](Self::begin). The outcome of the entry may then stay unknown.
     pub fn end(self, outcome: AuditOutcome) -> BoxFuture<'static, Result<(), MonitorError>> {
         async move {
-            let Self { monitor, request, number: Some(number), mut changed, in_doubt, .. } = self else {
-                return Ok(());
-            };
-            let repairs = monitor.repairs()?;
-            let record = repairs.monitoring.audit_record().borrow().clone();
-            if let Some(entry) = record.entries.iter().rfind(|entry| entry.number == number) {
-                for (entity_type, of_type) in &mut changed.0 {
-                    // The entry has outgrown its hashes, so further ones would only fill the log and the archive.
-                    if entry.changed.0.get(entity_type).is_some_and(|earlier| earlier.has_others) {
-                        of_type.blur();
-                    }
-                }
-            }
-            let time_ms = millis(repairs.core.env().now());
-            repairs.write_audit(Change::End { request, time_ms, outcome, changed, in_doubt }).await?;
-            repairs.monitoring.outdate_report();
-            Ok(())
+            // A change that has not begun has no entry.
+            let Some(number) = self.number else { return Ok(()) };
+            self.monitor.repairs()?.end_entry(self.request, number, outcome, self.changed, self.in_doubt).await
         }
         .boxed()
     }

@@ -1,4 +1,4 @@
-//! The methods of [`Monitor`] that pass an order to the [`Repairs`](super::Repairs) of its node.
+//! The methods of [`Monitor`] that pass an order to the [repairs](crate::node::ops::repairs) of its node.
 
 use std::num::NonZeroUsize;
 
@@ -6,27 +6,22 @@ use std::num::NonZeroUsize;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
 
 use super::Monitor;
 #[cfg(feature = "export")]
+use super::export::Export;
+#[cfg(feature = "export")]
 use crate::base::EntityId;
 use crate::base::{GroupId, NodeId};
-use crate::entity::controls::{Controls, PAUSES_MAX, Pause, Stage};
-#[cfg(feature = "export")]
-use crate::entity::table::RemainsKind;
-use crate::node::cluster::meta::audit::{Change, hash_of};
+use crate::entity::controls::Pause;
 #[cfg(feature = "export")]
 use crate::node::ops::lines::{ImportReport, JsonLines, UndoPoint};
 use crate::node::ops::monitor::gather::canary::{CanaryGoal, CanaryReport};
 use crate::node::ops::monitor::inspect::runs::{RunDetails, RunName};
 use crate::node::ops::monitor::inspect::stuck::StuckReport;
 use crate::node::ops::repairs::Remedy;
-use crate::node::ops::repairs::controls::{MOVE_TIME, refused};
 #[cfg(feature = "export")]
 use crate::node::ops::repairs::erasure::remains::Remains;
-#[cfg(feature = "export")]
-use crate::node::ops::repairs::transfer::export::Export;
 #[cfg(feature = "export")]
 use crate::node::ops::repairs::transfer::import::Mode;
 #[cfg(feature = "export")]
@@ -139,25 +134,7 @@ impl Monitor {
         entity_type: &'a str,
         flow: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Pause, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let pause = repairs.pause_of(entity_type, flow)?;
-            let add = |Controls { pauses, .. }: &mut Controls| {
-                if let Some(earlier) = pauses.iter().find(|it| it.entity_type == entity_type && it.flow == pause.flow) {
-                    return Ok(earlier.clone());
-                }
-                if pauses.len() >= PAUSES_MAX {
-                    return Err(refused(
-                        "pause",
-                        format_args!("the cluster has {PAUSES_MAX} pauses; resume some first"),
-                    ));
-                }
-                pauses.push(pause.clone());
-                Ok(pause.clone())
-            };
-            repairs.control("pause", add).await
-        }
-        .boxed()
+        async move { self.repairs()?.pause(entity_type, flow).await }.boxed()
     }
 
     /// Ends the [pause](Self::pause) with the same arguments, if there is one. Returns the other pauses of the type, which stay.
@@ -170,16 +147,7 @@ impl Monitor {
         entity_type: &'a str,
         flow: Option<&'a str>,
     ) -> BoxFuture<'a, Result<Vec<Pause>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let pause = repairs.pause_of(entity_type, flow)?;
-            let remove = |Controls { pauses, .. }: &mut Controls| {
-                pauses.retain(|it| it.entity_type != entity_type || it.flow != pause.flow);
-                Ok(pauses.iter().filter(|it| it.entity_type == entity_type).cloned().collect())
-            };
-            repairs.control("resume", remove).await
-        }
-        .boxed()
+        async move { self.repairs()?.resume(entity_type, flow).await }.boxed()
     }
 
     /// Makes a node the canary, and moves up to this many of its groups with entities to it. If the cluster has one such group, the canary
@@ -210,7 +178,7 @@ impl Monitor {
     ///
     /// Fails if there is no canary, or it was stopped or has restarted.
     pub fn accept_canary(&self) -> BoxFuture<'_, Result<String, MonitorError>> {
-        async move { self.repairs()?.end_trial("accept the canary", Stage::Accepted).await }.boxed()
+        async move { self.repairs()?.accept_canary().await }.boxed()
     }
 
     /// Moves the leaderships away from all nodes with the build of the [canary](Self::start_canary), also after it was accepted. Returns
@@ -220,13 +188,7 @@ impl Monitor {
     ///
     /// Fails if there is no canary. That is also so once all nodes run its build.
     pub fn stop_canary(&self) -> BoxFuture<'_, Result<Vec<GroupId>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            repairs.end_trial("stop the canary", Stage::Stopped).await?;
-            repairs.core.wait_until(Instant::now() + MOVE_TIME, || repairs.groups_on_stopped_build().is_empty()).await;
-            Ok(repairs.groups_on_stopped_build())
-        }
-        .boxed()
+        async move { self.repairs()?.stop_canary().await }.boxed()
     }
 
     /// Removes the id of an entity from the [audit record](Self::audit). Its entries keep their author, time and action. The log of the
@@ -236,18 +198,7 @@ impl Monitor {
     ///
     /// Fails with [`MonitorError::Unavailable`] if the meta group does not answer. It is safe to repeat.
     pub fn forget_in_audit<'a>(&'a self, entity_type: &'a str, id: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let hash = hash_of(entity_type, id);
-            let is_current = repairs.monitoring.catch_up_with_leader().await;
-            let is_known = repairs.monitoring.audit_record().borrow().entries.iter().any(|entry| entry.knows(hash));
-            // A needless proposal would leave the hash in the log.
-            if is_known || !is_current {
-                repairs.write_audit(Change::Forget { hash }).await?;
-            }
-            Ok(())
-        }
-        .boxed()
+        async move { self.repairs()?.forget_in_audit(entity_type, id).await }.boxed()
     }
 }
 
@@ -293,7 +244,7 @@ impl Monitor {
         ids: Vec<EntityId>,
     ) -> BoxFuture<'a, Result<UndoPoint, MonitorError>> {
         async move {
-            let inspector = self.repairs()?.monitoring.inspector(entity_type)?;
+            let inspector = self.admitted()?.monitoring.inspectors.of(entity_type)?;
             make_undo_point(&self.archive()?, &inspector, ids).await
         }
         .boxed()
@@ -332,25 +283,7 @@ impl Monitor {
         id: &'a str,
         texts: &'a [&'a str],
     ) -> BoxFuture<'a, Result<Vec<Remains>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            let subject = repairs.subject(entity_type, id, texts)?;
-            // A repetition deletes nothing, so it does not bring the id back into a compacted log.
-            match repairs.delete(entity_type, id).await {
-                Ok(()) | Err(MonitorError::NotFound(_)) => {}
-                Err(error) => return Err(error),
-            }
-            self.forget_in_audit(entity_type, id).await?;
-            let remains = repairs.remains(&subject, texts).await?;
-            let is_own = |it: &Remains| it.entity_type == entity_type && it.id.as_ref() == Some(&subject.id);
-            if !remains.iter().any(|it| is_own(it) && it.kind == RemainsKind::State) {
-                return Ok(remains);
-            }
-            // An entity without state can have a row too, and an undo can create its entity again.
-            repairs.delete_rows(entity_type, id).await?;
-            repairs.remains(&subject, texts).await
-        }
-        .boxed()
+        async move { self.repairs()?.erase(entity_type, id, texts).await }.boxed()
     }
 
     /// Searches all groups for the rows of an entity, for the posts and runs of other entities that address it, and for any row that has one
@@ -371,10 +304,6 @@ impl Monitor {
         id: &'a str,
         texts: &'a [&'a str],
     ) -> BoxFuture<'a, Result<Vec<Remains>, MonitorError>> {
-        async move {
-            let repairs = self.repairs()?;
-            repairs.remains(&repairs.subject(entity_type, id, texts)?, texts).await
-        }
-        .boxed()
+        async move { self.repairs()?.remains(entity_type, id, texts).await }.boxed()
     }
 }

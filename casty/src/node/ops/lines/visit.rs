@@ -1,4 +1,4 @@
-//! Passes the fields and maps of an entity to code that does not know its type, with [`legible`] values.
+//! Passes the fields and maps of an entity to code that does not know its type, with [legible] values.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -1,20 +1,28 @@
 //! Collects what this node reports about itself.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::Monitoring;
 use super::protocol::vitals::{Concerns, Faults, Led, Notices, SlowLink, Troubles, Vitals};
+use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
+use super::watch::Watches;
 use super::watch::meters::{FaultFigures, set_faults};
 use crate::base::{CollectTree, GroupId, NodeKey, Tally, label};
 use crate::codec::tag;
+use crate::entity::EntityTypes;
 use crate::entity::controls::Work;
 use crate::ledger::millis;
-use crate::net::{CertificateState, Role, WrongSecrets};
+use crate::net::{Role, WrongSecrets};
+use crate::node::NodeConfig;
+use crate::node::cluster::ready::ReadyCheck;
+use crate::node::cluster::replicas::Replicas;
+use crate::node::core::Core;
+use crate::node::ops::mirror::Mirroring;
 use crate::node::ops::report::words::argument;
+use crate::node::ops::restore::archive::Archiving;
+use crate::node::ops::restore::backup::Backups;
 use crate::raft::Group;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
@@ -29,7 +37,51 @@ const CUT_AFTER: Duration = Duration::from_secs(2);
 /// A node that has just started has this time to link to all others.
 const LINKING: Duration = Duration::from_secs(5);
 
-impl Monitoring {
+/// The parts of a node that copy its data to other places.
+#[derive(Clone)]
+pub(crate) struct DataCopies {
+    pub(crate) backups: Arc<Backups>,
+    pub(crate) archiving: Arc<Archiving>,
+    pub(crate) mirroring: Arc<Mirroring>,
+}
+
+/// Reads the figures of this node from its parts.
+pub(crate) struct OwnFigures {
+    core: Arc<Core>,
+    replicas: Arc<Replicas>,
+    ready: Arc<ReadyCheck>,
+    copies: DataCopies,
+    watches: Arc<Watches>,
+    entity_types: EntityTypes,
+    setup: Setup,
+    started_ms: OnceLock<u64>,
+}
+
+impl OwnFigures {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        replicas: Arc<Replicas>,
+        ready: Arc<ReadyCheck>,
+        copies: DataCopies,
+        watches: Arc<Watches>,
+        config: &NodeConfig,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            entity_types: replicas.entity_types().clone(),
+            core,
+            replicas,
+            ready,
+            copies,
+            watches,
+            setup: Setup::of(config),
+            started_ms: OnceLock::new(),
+        })
+    }
+
+    pub(crate) fn entity_types(&self) -> &EntityTypes {
+        &self.entity_types
+    }
+
     pub(super) fn vitals(&self) -> Vitals {
         let mut types = Vec::new();
         let mut handlers = Vec::new();
@@ -43,6 +95,7 @@ impl Monitoring {
                 time: Histogram { counts },
             }));
         }
+
         let calls = |handler: &HandlerReport| handler.time.counts.iter().sum::<u64>();
         let env = self.core.env();
         let disk = self.core.stores().vitals();
@@ -63,6 +116,7 @@ impl Monitoring {
             commit_time: Histogram { counts: self.core.host().commit_times() },
             sync_time: Histogram { counts: disk.map_or_else(|| Tally::default().counts(), |disk| disk.sync_times) },
         };
+
         Vitals {
             details,
             is_stopping: self.is_stopping(),
@@ -71,7 +125,7 @@ impl Monitoring {
             led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
             types: busiest(types, |it| it.in_memory),
             handlers: busiest(handlers, calls),
-            dead_letters: self.history.lock().own_events(self.core.id()),
+            dead_letters: self.watches.history.own_events(),
             concerns: None,
             troubles: Troubles::default(),
             notices: Notices::default(),
@@ -79,7 +133,7 @@ impl Monitoring {
     }
 
     fn is_stopping(&self) -> bool {
-        self.core.readiness().stops() || self.will_stop.load(Ordering::Acquire)
+        self.core.readiness().stops() || self.watches.signals.will_stop()
     }
 
     /// Returns what keeps this node from taking requests after its start.
@@ -88,7 +142,7 @@ impl Monitoring {
             return self.ready.missing();
         }
         // A program also says that it is not ready before its node stops or leaves. These have their own findings.
-        let goes = self.is_stopping() || self.core.readiness().is_leaving() || self.will_leave.load(Ordering::Acquire);
+        let goes = self.is_stopping() || self.core.readiness().is_leaving() || self.watches.signals.will_leave();
         if goes || self.core.readiness().program_is_ready() {
             return None;
         }
@@ -131,6 +185,7 @@ impl Monitoring {
         let mut builds = self.entity_types.builds().by_type();
         let types = if builds.is_empty() { Vec::new() } else { self.entity_types.all_shards() };
         let named_builds = types.into_iter().filter_map(|(tag, name, _)| Some((name, builds.remove(&tag)?)));
+
         Concerns {
             decided: self.decided(),
             expected_size: self.setup.expected_size,
@@ -138,11 +193,11 @@ impl Monitoring {
             has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),
             is_stalled: topology.is_some() && self.core.router().leader(GroupId::META).is_none(),
             certificate: self.setup.tls.as_ref().and_then(|tls| tls.certificate_state(dialled.as_deref())),
-            start_fault: self.start_fault.lock().clone(),
+            start_fault: self.watches.signals.start_fault(),
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
             builds: named_builds.collect_tree(),
-            backup: self.backups.last(),
+            backup: self.copies.backups.last(),
             wrong_secrets: self.wrong_secrets(),
             accepts_second_secret: self.setup.accepts_second_secret,
             ..Concerns::default()
@@ -166,13 +221,15 @@ impl Monitoring {
         format!("casty recover --running {} --cluster {cluster} {}", argument(address), self.setup.access_options())
     }
 
+    /// Returns the concerns with the parts that the metrics do not need.
     pub(super) fn concerns_with_figures(&self) -> Box<Concerns> {
-        let mut concerns = Box::new(Concerns { program: self.program(), ..self.concerns() });
-        concerns.process = self.charts.lock().process.clone();
-        let traffic = self.traffic.lock();
-        concerns.calls = traffic.calls();
-        concerns.calls_span_ms = traffic.span_ms();
-        concerns
+        Box::new(Concerns {
+            program: self.watches.versions.program(),
+            process: self.watches.charts.process(),
+            calls: self.watches.traffic.calls(),
+            calls_span_ms: self.watches.traffic.span_ms(),
+            ..self.concerns()
+        })
     }
 
     pub(super) fn troubles(&self) -> Troubles {
@@ -183,22 +240,19 @@ impl Monitoring {
             .flat_map(|it| it.nodes().keys().copied())
             .filter(|node| !self.core.reaches(*node))
             .collect_tree();
-        let history = self.history.lock();
         let is_long_ago = |since: u64| Duration::from_millis(now.saturating_sub(since)) >= CUT_AFTER;
-        unreached
-            .retain(|node| history.node(*node).and_then(|seen| seen.unreachable_since_ms).is_some_and(is_long_ago));
-        drop(history);
-        let panicked = self.traffic.lock().ranks().panicked;
+        unreached.retain(|node| self.watches.history.unreachable_since_ms(*node).is_some_and(is_long_ago));
+
         Troubles {
             disk: self.core.stores().trouble(),
             unreached,
             is_linking: self.core.started().elapsed() < LINKING,
-            archive: self.archiving.troubles(),
-            mirrors: self.mirroring.figures(),
-            panicked,
+            archive: self.copies.archiving.troubles(),
+            mirrors: self.copies.mirroring.figures(),
+            panicked: self.watches.traffic.ranks().panicked,
             faults: Box::new(self.faults()),
             work: self.work(),
-            variants: self.variant_users(),
+            variants: self.watches.variants.users(),
             left_out: self.entity_types.builds().left_out(),
         }
     }
@@ -210,10 +264,10 @@ impl Monitoring {
         }
         Faults {
             missing: self.entity_types.missing().into_iter().take(MISSING_TYPES_MAX).collect_tree(),
-            retired: self.retired_types.clone(),
+            retired: self.setup.retired_types.clone(),
             unstarted,
-            https: most_urgent(self.https_chains.lock().values().flatten().filter_map(|der| CertificateState::of(der))),
-            backup: self.backups.failure(),
+            https: self.watches.signals.https_certificate(),
+            backup: self.copies.backups.failure(),
             unresolved: self.core.links().cluster().map(|cluster| cluster.unresolved()).unwrap_or_default(),
             discovery_error: self.core.links().cluster().and_then(|cluster| cluster.discovery_error()),
         }
@@ -229,6 +283,7 @@ impl Monitoring {
             let lacks = |peer| programs.has_heard(peer) && programs.version_of(peer, tag(name)).is_none();
             faults.missing.contains_key(name) && peers.iter().all(|peer| lacks(peer.key))
         };
+
         let figures = FaultFigures {
             types: faults.missing.keys().filter(|name| has_no_node(name) && !faults.retired.contains(name)).count(),
             singletons: faults.unstarted.iter().filter(|name| !has_no_node(name)).count(),
@@ -238,8 +293,13 @@ impl Monitoring {
         set_faults(self.core.system().name(), &figures);
     }
 
+    pub(super) fn notices(&self) -> Notices {
+        let losses = self.entity_types.retention().losses(millis(self.core.env().now()));
+        Notices { losses, slow_links: self.slow_links() }
+    }
+
     /// Returns the open links of this node whose round trip exceeds the advised third of the election timeout.
-    pub(super) fn slow_links(&self) -> Vec<SlowLink> {
+    fn slow_links(&self) -> Vec<SlowLink> {
         let Some(topology) = self.core.topology() else { return Vec::new() };
         let settings = self.core.host().settings();
         let advised = settings.election_max / 3;
@@ -260,7 +320,7 @@ impl Monitoring {
         links
     }
 
-    pub(super) fn work(&self) -> Work {
+    fn work(&self) -> Work {
         let mut work = Work::default();
         for meters in self.entity_types.all_meters() {
             meters.add_work(&mut work);
@@ -275,8 +335,4 @@ fn busiest<T>(mut all: Vec<T>, load: impl Fn(&T) -> u64) -> Vec<T> {
         all.truncate(REPORTED_MAX);
     }
     all
-}
-
-fn most_urgent(certificates: impl Iterator<Item = CertificateState>) -> Option<CertificateState> {
-    certificates.min_by_key(|certificate| (!certificate.is_due, certificate.expires))
 }

@@ -1,21 +1,24 @@
 //! Asks other nodes for their figures, and answers them.
 
-use std::sync::atomic::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep};
 
-use super::Monitoring;
-use super::protocol::vitals::{Notices, Troubles, Vitals};
+use super::own::OwnFigures;
+use super::protocol::vitals::{Troubles, Vitals};
 use super::protocol::{Answer, Query, Question};
-use crate::base::{GroupId, NodeKey};
-use crate::ledger::millis;
+use super::watch::Watches;
+use crate::base::{CollectTree, NodeKey};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::ask::{self, NoAnswer, ask_node, ask_nodes};
+use crate::node::core::Core;
 use crate::node::links::NodeLinks;
+use crate::node::ops::restore::backup::Backups;
 use crate::node::ops::restore::backup::news::BackupNews;
 use crate::node::peers::Capability;
 
@@ -25,7 +28,28 @@ pub(super) const VITALS_MAX: Duration = Duration::from_millis(500);
 /// How often a report checks whether this node has applied the decisions of the meta group.
 const CATCH_UP_PERIOD: Duration = Duration::from_millis(2);
 
-impl Monitoring {
+/// Both ends of the monitor's frames.
+pub(crate) struct Queries {
+    core: Arc<Core>,
+    backups: Arc<Backups>,
+    watches: Arc<Watches>,
+    own: Arc<OwnFigures>,
+}
+
+impl Queries {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        backups: Arc<Backups>,
+        watches: Arc<Watches>,
+        own: Arc<OwnFigures>,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, backups, watches, own })
+    }
+
+    pub(super) fn own(&self) -> &Arc<OwnFigures> {
+        &self.own
+    }
+
     /// Asks a node, which may be this one.
     pub(crate) async fn query(
         &self,
@@ -70,6 +94,13 @@ impl Monitoring {
         Some(Vitals { concerns: Some(*concerns), troubles, ..*vitals })
     }
 
+    /// Returns the vitals of those of these nodes that answer in time.
+    pub(super) async fn vitals_of_each(&self, nodes: Vec<NodeKey>) -> BTreeMap<NodeKey, Vitals> {
+        let asks: Vec<_> = nodes.iter().map(|node| self.vitals_of(*node).boxed()).collect();
+        let answers = join_all(asks).await;
+        nodes.into_iter().zip(answers).filter_map(|(node, vitals)| Some((node, vitals?))).collect_tree()
+    }
+
     pub(crate) fn receive(&self, from: NodeKey, query: Query) {
         match query {
             Query::Ask { id, question } => {
@@ -79,7 +110,7 @@ impl Monitoring {
             Query::News { sample, backup } => {
                 self.backups.note(backup);
                 if let Some(node) = self.core.name_of(from) {
-                    self.charts.lock().add(node, sample, millis(self.core.env().now()));
+                    self.watches.charts.add(node, sample);
                 }
             }
         }
@@ -91,56 +122,32 @@ impl Monitoring {
     }
 
     fn answer(&self, question: Question) -> Answer {
+        let Self { core, watches, own, .. } = self;
+        let vitals = || Box::new(own.vitals());
         match question {
-            Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Concerns => Answer::Concerns(Box::new(self.vitals()), self.concerns_with_figures()),
-            Question::Troubles => {
-                Answer::Troubles(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles())
+            Question::Vitals => Answer::Vitals(vitals()),
+            Question::Concerns => Answer::Concerns(vitals(), own.concerns_with_figures()),
+            Question::Troubles => Answer::Troubles(vitals(), own.concerns_with_figures(), own.troubles()),
+            Question::Notices => Answer::Notices(vitals(), own.concerns_with_figures(), own.troubles(), own.notices()),
+            Question::Past => {
+                // A node without a monitor has taken nothing over, so its past is the last choice.
+                let uptime = if watches.signals.has_monitor() { core.started().elapsed() } else { Duration::ZERO };
+                Answer::Past {
+                    uptime_ms: uptime.as_millis() as u64,
+                    past: watches.history.past(),
+                    charted: watches.charts.nodes(),
+                }
             }
-            Question::Notices => {
-                let notices = Notices {
-                    losses: self.entity_types.retention().losses(millis(self.core.env().now())),
-                    slow_links: self.slow_links(),
-                };
-                Answer::Notices(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles(), notices)
-            }
-            Question::Past => self.answer_past(),
-            Question::Ranks => {
-                let traffic = self.traffic.lock();
-                Answer::Ranks { ranks: traffic.ranks(), span_ms: traffic.span_ms() }
-            }
-            Question::Chart { node, after_ms } => {
-                Answer::Chart(self.charts.lock().samples(node.as_ref(), after_ms, millis(self.core.env().now())))
-            }
-            Question::Leave => {
-                let obeys = self.core.readiness().is_leaving() || self.leave.send(()).is_ok();
-                self.will_leave.fetch_or(obeys, Ordering::AcqRel);
-                Answer::Leaves(obeys)
-            }
+            Question::Ranks => Answer::Ranks { ranks: watches.traffic.ranks(), span_ms: watches.traffic.span_ms() },
+            Question::Chart { node, after_ms } => Answer::Chart(watches.charts.samples(node.as_ref(), after_ms)),
+            Question::Leave => Answer::Leaves(watches.signals.ask_to_leave(core.readiness().is_leaving())),
         }
-    }
-
-    pub(super) fn answer_past(&self) -> Answer {
-        // The return of the asking node is an event, which that node cannot see itself.
-        self.record_history();
-        let past = self.history.lock().past();
-        // A node without a monitor has taken nothing over.
-        let uptime_ms = if self.has_monitor() { self.core.started().elapsed().as_millis() as u64 } else { 0 };
-        Answer::Past { uptime_ms, past, charted: self.charts.lock().nodes() }
-    }
-
-    /// Waits until this node has applied all that the leader of the meta group has. Returns `false` if that takes too long.
-    pub(crate) async fn catch_up_with_leader(&self) -> bool {
-        let Some(leader) = self.known_leader(GroupId::META) else { return false };
-        let Some(vitals) = self.vitals_of(leader).await else { return false };
-        let still_leads = vitals.led.iter().any(|led| led.group == GroupId::META && led.is_followed());
-        still_leads && self.catch_up(vitals.concerns.and_then(|concerns| concerns.decided)).await
     }
 
     /// Waits until this node has applied this entry of the meta group. Returns `false` if that takes too long.
     pub(super) async fn catch_up(&self, decided: Option<u64>) -> bool {
         let until = Instant::now() + VITALS_MAX;
-        while self.decided() < decided {
+        while self.own.decided() < decided {
             if Instant::now() >= until {
                 return false;
             }
@@ -151,7 +158,7 @@ impl Monitoring {
 }
 
 struct Asking<'a> {
-    queries: &'a Monitoring,
+    queries: &'a Queries,
     question: Question,
     patience: Duration,
 }

@@ -8,6 +8,7 @@ pub(super) struct Setup {
     pub(super) expected_size: u16,
     pub(super) holds_reminders: bool,
     pub(super) tls: Option<Tls>,
+    pub(super) retired_types: Vec<String>,
     has_secret: bool,
     pub(super) accepts_second_secret: bool,
 }
@@ -18,6 +19,7 @@ impl Setup {
             expected_size: u16::try_from(config.expected_size).unwrap_or(u16::MAX),
             holds_reminders: config.holds_reminders,
             tls: config.tls.clone(),
+            retired_types: config.retired_types.clone(),
             has_secret: config.secret.is_some(),
             accepts_second_secret: config.second_secret.is_some() || config.second_client_secret.is_some(),
         }

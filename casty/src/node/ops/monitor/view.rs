@@ -1,14 +1,16 @@
 //! The report of a cluster.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{GroupId, NodeId, Tally};
+use crate::base::{GroupId, NodeId, Tally, label};
 use crate::entity::LeftOut;
 use crate::entity::controls::Pause;
+use crate::ledger::millis;
 use crate::node::ops::mirror::status::MirrorReport;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, MonitorError, Status, unknown_node};
 use crate::node::ops::restore::archive::status::ArchiveReport;
 use crate::node::ops::restore::backup::BackupReport;
 
@@ -59,6 +61,48 @@ pub struct ClusterReport {
     pub(crate) variant_users: BTreeMap<String, String>,
 }
 
+impl ClusterReport {
+    /// Returns a report without nodes.
+    pub(crate) fn empty(name: &str, served_by: &NodeId, time_ms: u64, health: Health) -> Self {
+        Self {
+            name: name.to_owned(),
+            served_by: served_by.clone(),
+            time_ms,
+            health,
+            nodes: Vec::new(),
+            groups: Vec::new(),
+            types: Vec::new(),
+            handlers: Vec::new(),
+            calls: Vec::new(),
+            last_backup: None,
+            archive: None,
+            mirrors: Vec::new(),
+            pauses: Vec::new(),
+            stuck: None,
+            stuck_is_cut: false,
+            events: Vec::new(),
+            bucket_bounds_us: Tally::bounds().collect(),
+            left_out: LeftOut::default(),
+            variant_users: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the report of a node that has stopped.
+    pub(crate) fn of_stopped(name: &str, node: &NodeId) -> Self {
+        let health = Health::unknown(format!("{} has stopped.", label(node)), "Ask another node.");
+        Self::empty(name, node, millis(SystemTime::now()), health)
+    }
+
+    /// Returns whether a node may stop.
+    pub(crate) fn stop_of(&self, node: &str) -> Result<Stop, MonitorError> {
+        if self.health.status == Status::Unknown {
+            return Err(MonitorError::Unavailable(format!("cannot tell whether a node may stop: {}", self.health)));
+        }
+        let found = self.nodes.iter().find(|report| report.id.as_str() == node);
+        found.map(|report| report.stop.clone()).ok_or_else(|| unknown_node(node))
+    }
+}
+
 /// The health of a cluster. `Display` gives the headline and the advice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -73,6 +117,13 @@ pub struct Health {
     pub may_fail: Option<usize>,
     /// The problems, the worst first. Those with the status [`Ok`](Status::Ok) are notes.
     pub findings: Vec<Finding>,
+}
+
+impl Health {
+    /// Returns the health that a node reports if it cannot judge its cluster.
+    pub(crate) fn unknown(headline: String, advice: &str) -> Self {
+        Self { status: Status::Unknown, headline, advice: advice.to_owned(), may_fail: None, findings: Vec::new() }
+    }
 }
 
 impl std::fmt::Display for Health {
@@ -373,31 +424,4 @@ pub struct ProcessReport {
     pub memory_bytes: Option<u64>,
     /// The memory of its machine, or the limit of its container if that is lower.
     pub memory_max_bytes: Option<u64>,
-}
-
-impl ClusterReport {
-    /// Returns a report without nodes.
-    pub(crate) fn empty(name: &str, served_by: &NodeId, time_ms: u64, health: Health) -> Self {
-        Self {
-            name: name.to_owned(),
-            served_by: served_by.clone(),
-            time_ms,
-            health,
-            nodes: Vec::new(),
-            groups: Vec::new(),
-            types: Vec::new(),
-            handlers: Vec::new(),
-            calls: Vec::new(),
-            last_backup: None,
-            archive: None,
-            mirrors: Vec::new(),
-            pauses: Vec::new(),
-            stuck: None,
-            stuck_is_cut: false,
-            events: Vec::new(),
-            bucket_bounds_us: Tally::bounds().collect(),
-            left_out: LeftOut::default(),
-            variant_users: BTreeMap::new(),
-        }
-    }
 }

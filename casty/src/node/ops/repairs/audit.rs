@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::Repairs;
 use crate::base::{EntityId, Level};
 use crate::ledger::millis;
-use crate::node::cluster::meta::audit::Change;
+use crate::node::cluster::meta::audit::{Act, AuditOutcome, Change, Targets, hash_of};
 use crate::node::cluster::meta::{Command, Verdict};
 use crate::node::ops::report::MonitorError;
 
@@ -22,8 +22,62 @@ const CONFIRM_PERIOD: Duration = Duration::from_millis(100);
 const EXPIRY_PERIOD: Duration = Duration::from_secs(60);
 
 impl Repairs {
+    /// Commits the beginning of an entry, and returns its number. Returns `None` if the cluster has no record yet.
+    pub(crate) async fn begin_entry(
+        &self,
+        request: u64,
+        act: &Act,
+        continues: bool,
+        mut intended: Targets,
+    ) -> Result<Option<u64>, MonitorError> {
+        // They matter only after a crash, and would double the cost of a large change.
+        intended.drop_hashes();
+        let time_ms = millis(self.core.env().now());
+        let begin = Change::Begin { request, time_ms, act: act.clone().into(), continues, intended };
+        match self.write_audit(begin).await? {
+            Some(Verdict::Recorded(number)) => Ok(Some(number)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Commits the outcome of the entry with this number.
+    pub(crate) async fn end_entry(
+        &self,
+        request: u64,
+        number: u64,
+        outcome: AuditOutcome,
+        mut changed: Targets,
+        in_doubt: Targets,
+    ) -> Result<(), MonitorError> {
+        let record = self.monitoring.audit.published().borrow().clone();
+        if let Some(entry) = record.entries.iter().rfind(|entry| entry.number == number) {
+            for (entity_type, of_type) in &mut changed.0 {
+                // The entry has outgrown its hashes, so further ones would only fill the log and the archive.
+                if entry.changed.0.get(entity_type).is_some_and(|earlier| earlier.has_others) {
+                    of_type.blur();
+                }
+            }
+        }
+
+        let time_ms = millis(self.core.env().now());
+        self.write_audit(Change::End { request, time_ms, outcome, changed, in_doubt }).await?;
+        self.monitoring.reports.outdate();
+        Ok(())
+    }
+
+    pub(crate) async fn forget_in_audit(&self, entity_type: &str, id: &str) -> Result<(), MonitorError> {
+        let hash = hash_of(entity_type, id);
+        let is_current = self.monitoring.audit.catch_up().await;
+        let is_known = self.monitoring.audit.published().borrow().entries.iter().any(|entry| entry.knows(hash));
+        // A needless proposal would leave the hash in the log.
+        if is_known || !is_current {
+            self.write_audit(Change::Forget { hash }).await?;
+        }
+        Ok(())
+    }
+
     /// Commits a change of the record. Returns `None` if the level of the cluster has no record.
-    pub(crate) async fn write_audit(&self, change: Change) -> Result<Option<Verdict>, MonitorError> {
+    async fn write_audit(&self, change: Change) -> Result<Option<Verdict>, MonitorError> {
         let deadline = Instant::now() + AUDIT_WRITE_MAX;
         let has_level = || self.core.level() >= Level::AUDIT;
         // A node that starts, or lags behind a rise, may not have applied the level of its cluster yet.
@@ -47,14 +101,14 @@ impl Repairs {
             return Ok(found);
         }
         let deadline = Instant::now() + AUDIT_WRITE_MAX;
-        while !self.monitoring.catch_up_with_leader().await {
+        while !self.monitoring.audit.catch_up().await {
             if Instant::now() >= deadline {
                 let why = "cannot search the audit record: the meta group does not answer; see `casty status`";
                 return Err(MonitorError::Unavailable(why.to_owned()));
             }
             sleep(CONFIRM_PERIOD).await;
         }
-        let record = self.monitoring.audit_record().borrow().clone();
+        let record = self.monitoring.audit.published().borrow().clone();
         for targets in record.entries.iter().flat_map(|entry| [&entry.intended, &entry.changed, &entry.in_doubt]) {
             for (entity_type, of_type) in &targets.0 {
                 let ids = of_type.named.keys().filter(|id| texts.iter().any(|text| id.contains(text)));
@@ -66,8 +120,8 @@ impl Repairs {
 
     /// Removes the entries that are older than `audit_keep`, while this node leads the meta group.
     pub(crate) async fn expire_audit(self: Arc<Self>) {
-        let mut record = self.monitoring.audit_record().subscribe();
-        let keep_ms = self.monitoring.audit_keep_ms();
+        let mut record = self.monitoring.audit.published().subscribe();
+        let keep_ms = self.monitoring.audit.keep_ms();
         let period = Duration::from_millis(keep_ms).min(EXPIRY_PERIOD);
         while record.wait_for(|record| !record.entries.is_empty()).await.is_ok() {
             sleep(self.core.env().idle_period(period)).await;

@@ -1,11 +1,11 @@
-//! Carries out what an operator orders: exports and imports, repairs of stuck work, cancels of runs, and removals of nodes and state machines.
+//! Carries out what an operator orders: exports and imports, repairs of stuck work, cancels of runs, pauses and canaries, erasures, and removals of nodes and state machines.
 //!
 //! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and then changes the
-//! cluster. Programs reach both through a [`Monitor`](super::monitor::Monitor), whose methods in [`orders`] delegate to this service.
+//! cluster.
 
-pub(crate) mod audit;
+mod audit;
 pub(crate) mod compaction;
-pub(super) mod controls;
+mod controls;
 pub(crate) mod erasure;
 mod removal;
 mod runs;
@@ -25,9 +25,9 @@ use crate::node::core::Core;
 
 /// The part of a node that changes the cluster for operators.
 pub(crate) struct Repairs {
-    pub(super) core: Arc<Core>,
+    core: Arc<Core>,
     proposals: Arc<Proposals>,
-    pub(super) monitoring: Arc<Monitoring>,
+    monitoring: Arc<Monitoring>,
     pub(super) erasure: Arc<Erasure>,
 }
 
@@ -49,13 +49,13 @@ impl Repairs {
     }
 
     pub(super) async fn repair_stuck(&self, stuck: &StuckReport, remedy: Remedy) -> Result<(), MonitorError> {
-        let stuck = self.monitoring.handle_of(stuck)?;
+        let stuck = self.monitoring.stuck.handle_of(stuck)?;
         let repaired = match remedy {
             Remedy::Retry => stuck.retry().await,
             Remedy::Discard => stuck.discard().await,
         };
         // Even a repair that has failed may be applied.
-        self.monitoring.outdate_stuck();
+        self.monitoring.stuck.outdate();
         repaired.map_err(|error| match error {
             AskError::Invalid { reason } => MonitorError::Refused(reason),
             error => MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))),

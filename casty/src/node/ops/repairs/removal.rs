@@ -25,7 +25,7 @@ impl Repairs {
         let (&key, _) =
             topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
         let reaches = |other| self.core.reaches(other);
-        if let Some((_, reason)) = self.monitoring.ask_all(&topology).await.depends_on_program(key) {
+        if let Some((_, reason)) = self.monitoring.surveyor.survey(&topology).await.depends_on_program(key) {
             return Err(MonitorError::Refused(format!("cannot make {} leave. {reason}", label(&node))));
         }
         let refusal = if !reaches(key) {
@@ -33,7 +33,7 @@ impl Repairs {
         } else if !has_replacement(&topology, key, reaches) {
             "no other node could take over its replicas; start one first"
         } else {
-            match self.monitoring.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
+            match self.monitoring.queries.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
                 Ok(Answer::Leaves(true)) => return Ok(()),
                 Err(NoAnswer::Unreachable | NoAnswer::Lost | NoAnswer::TimedOut(_)) => {
                     return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
@@ -49,7 +49,7 @@ impl Repairs {
         let topology = self.core.topology().ok_or_else(|| unknown_node(node))?;
         let (&key, entry) =
             topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
-        if let Some(obstacle) = self.monitoring.ask_all(&topology).await.obstacle_to_removal(key) {
+        if let Some(obstacle) = self.monitoring.surveyor.survey(&topology).await.obstacle_to_removal(key) {
             return Err(MonitorError::Refused(cannot(&obstacle)));
         }
         // The replicas of a node that has begun to leave already move.
@@ -70,7 +70,7 @@ impl Repairs {
                 "the cluster is below level 2; it rises when all nodes are upgraded and reachable",
             )));
         }
-        let survey = self.monitoring.ask_all(&topology).await;
+        let survey = self.monitoring.surveyor.survey(&topology).await;
         let lacks_machine = |node: &NodeKey| survey.vitals.get(node).is_some_and(|it| it.lacks_machine(group));
         let users = survey.reachable.iter().copied().filter(|node| !lacks_machine(node));
         let users = survey.names(users, "and");
@@ -86,7 +86,7 @@ impl Repairs {
         self.decide(Command::RemoveMachine { group }, cannot).await?;
         let is_removed = || self.core.topology().is_some_and(|now| now.machine(name) != Some(group));
         self.core.wait_until(Instant::now() + REMOVAL_MAX, is_removed).await;
-        self.monitoring.outdate_report();
+        self.monitoring.reports.outdate();
         tracing::warn!(name = %label(&name), "an operator has removed a state machine");
         Ok(())
     }

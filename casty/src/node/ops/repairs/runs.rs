@@ -14,13 +14,13 @@ impl Repairs {
                 "cannot cancel {name}: its outcome is fixed already, and its state is `{state}`"
             ))
         };
-        let before = self.monitoring.run_details(name).await?;
+        let before = self.monitoring.inspectors.run_details(name).await?;
         if !matches!(before.state, RunState::Queued | RunState::Open) {
             return Err(too_late(before.state));
         }
         self.steer(name, Steer::Cancel { name: RunKey::name_of_shown(&name.run), began: before.began_ms, is_forced })
             .await?;
-        match self.monitoring.run_details(name).await {
+        match self.monitoring.inspectors.run_details(name).await {
             // The run has returned between the first read and the cancel.
             Ok(after) if after.began_ms == before.began_ms && after.cancel.is_none() => Err(too_late(after.state)),
             Ok(after) if after.began_ms == before.began_ms => Ok(after),
@@ -34,7 +34,7 @@ impl Repairs {
     }
 
     pub(crate) async fn skip_undo(&self, name: &RunName, number: u16) -> Result<RunDetails, MonitorError> {
-        let run = self.monitoring.run_details(name).await?;
+        let run = self.monitoring.inspectors.run_details(name).await?;
         if run.skip != Some(number) {
             let why = format!(
                 "cannot skip an undo of {name}: that undo does not fail, or the run has come further; read the run again"
@@ -46,9 +46,9 @@ impl Repairs {
     }
 
     async fn steer(&self, name: &RunName, steer: Steer) -> Result<(), MonitorError> {
-        let steered = self.monitoring.inspector(&name.entity_type)?.urgent().steer(&name.id, steer).await;
+        let steered = self.monitoring.inspectors.of(&name.entity_type)?.urgent().steer(&name.id, steer).await;
         // Even an order that has failed may be applied.
-        self.monitoring.outdate_stuck();
+        self.monitoring.stuck.outdate();
         steered.map_err(|failure| {
             let may_be_applied =
                 matches!(failure, AskFailure::Unknown { .. } | AskFailure::Timeout { .. } | AskFailure::Stopped);

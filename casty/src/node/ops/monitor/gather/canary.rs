@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::base::{GroupId, NodeId};
-use crate::entity::controls::Trial;
+use super::Surveyor;
+use super::sampler::Sampler;
+use crate::base::{GroupId, NodeId, label};
+use crate::entity::controls::{Stage, Trial};
 use crate::ledger::millis;
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::monitor::health::survey::Survey;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
+use crate::node::ops::monitor::watch::traffic::PERIOD;
+use crate::node::ops::report::MonitorError;
 use crate::node::ops::report::words::{form, list, span};
 
 /// The evidence that a canary has to give.
@@ -97,6 +100,7 @@ impl CanaryReport {
         if !failures.is_empty() {
             return (CanaryVerdict::Failed, format!("{}.", list(&failures, "and")));
         }
+
         let age = span(self.age_ms / 1_000);
         let missing = if self.leads == 0 {
             "The canary leads none of its groups.".to_owned()
@@ -131,14 +135,33 @@ fn handlers(vitals: &Vitals, panics: u64) -> impl Iterator<Item = String> {
     handlers.map(|it| format!("{} {}", it.entity_type, it.message))
 }
 
-impl Monitoring {
-    pub(crate) fn report_canary(
+impl Surveyor {
+    /// Judges the canary by the work of its node, and by the calls in the whole cluster.
+    pub(crate) async fn check_canary(
         &self,
-        trial: &Trial,
-        survey: &Survey<'_>,
-        failed_calls: u64,
+        sampler: &Sampler,
         goal: &CanaryGoal,
-    ) -> CanaryReport {
+    ) -> Result<CanaryReport, MonitorError> {
+        let controls = self.entity_types.steering().controls();
+        let Some(trial) = controls.trial_at(Stage::Running) else {
+            let cause = controls.trial.as_ref().map_or("there is none".to_owned(), |trial| {
+                format!("the trial of the build {} has ended", label(&trial.build))
+            });
+            return Err(MonitorError::Refused(format!(
+                "cannot check the canary: {cause}; run `casty canary start NODE`"
+            )));
+        };
+
+        // The first period may have failures from before the trial.
+        let chart = sampler.chart(None, trial.since_ms + PERIOD.as_millis() as u64).await;
+        let failed_calls = chart.samples.iter().map(|sample| sample.failed).sum();
+
+        let no_cluster = || MonitorError::Unavailable("cannot check the canary: this node is in no cluster".to_owned());
+        let topology = self.core.topology().ok_or_else(no_cluster)?;
+        Ok(self.report_canary(trial, &self.survey(&topology).await, failed_calls, goal))
+    }
+
+    fn report_canary(&self, trial: &Trial, survey: &Survey<'_>, failed_calls: u64, goal: &CanaryGoal) -> CanaryReport {
         let announced = self.entity_types.steering().of(trial.node);
         let is_same_process = announced.as_ref().is_some_and(|it| it.process == trial.process);
         let vitals = if is_same_process { survey.vitals.get(&trial.node) } else { None };
@@ -148,6 +171,7 @@ impl Monitoring {
         let all: BTreeSet<_> = survey.vitals.values().flat_map(|vitals| handlers(vitals, 0)).collect();
         let data_groups = survey.groups.iter().filter(|group| group.id.is_data(survey.topology.families()));
         let age_ms = millis(self.core.env().now()).saturating_sub(trial.since_ms);
+
         let mut report = CanaryReport {
             verdict: CanaryVerdict::Undecided,
             reason: "The canary has not answered in time.".to_owned(),
@@ -169,7 +193,9 @@ impl Monitoring {
             panicking: panicking.into_iter().collect(),
             untried: all.difference(&tried).cloned().collect(),
         };
+
         if self.entity_types.steering().controls().pauses.iter().any(|pause| pause.flow.is_none()) {
+            // Runs that call a paused type fail only because they wait.
             report.failed_in_background = 0;
         }
         if !is_same_process {

@@ -4,24 +4,29 @@
 //! order, for a cluster that stops as a whole. A failure of either step only leaves a gap.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::reports::Reports;
+use super::sampler::Sampler;
 use crate::base::{GroupId, Level, NodeId, NodeKey, line, stable_hash_parts};
 use crate::codec::{decode, encode};
-use crate::ledger::millis;
-use crate::node::ops::monitor::Monitoring;
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Past, Question};
+use crate::node::ops::monitor::queries::Queries;
 use crate::node::ops::monitor::view::Sample;
+use crate::node::ops::monitor::watch::Watches;
 use crate::node::peers::Capability;
 
 /// The name of the file in the `data_dir`.
-pub(crate) const FILE: &str = "monitor";
+const FILE: &str = "monitor";
 
 /// The beginning of the file. A checksum follows.
 const FORMAT: &[u8] = b"casty monitor 1\n";
@@ -54,35 +59,60 @@ impl Saved {
     }
 }
 
-impl Monitoring {
+/// Takes the past over when the node starts, and saves it when the node stops.
+pub(crate) struct PastKeeper {
+    core: Arc<Core>,
+    watches: Arc<Watches>,
+    queries: Arc<Queries>,
+    sampler: Arc<Sampler>,
+    reports: Arc<Reports>,
+    /// Notified when the program first asks for a monitor.
+    is_wanted: Notify,
+    file: Option<PathBuf>,
+}
+
+impl PastKeeper {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        watches: Arc<Watches>,
+        queries: Arc<Queries>,
+        sampler: Arc<Sampler>,
+        reports: Arc<Reports>,
+        data_dir: Option<&Path>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core,
+            watches,
+            queries,
+            sampler,
+            reports,
+            is_wanted: Notify::new(),
+            file: data_dir.map(|folder| folder.join(FILE)),
+        })
+    }
+
     /// Has the past taken over. A node that still starts is not ready before that, so a rolling restart waits for it.
-    pub(crate) fn want_past(&self) {
+    pub(crate) fn want(&self) {
         let readiness = self.core.readiness();
         readiness.set_awaits_past(!readiness.has_been_ready(|| false));
-        self.past_is_wanted.notify_one();
+        self.is_wanted.notify_one();
     }
 
     /// Takes over the events and the charts, once the program has asked for a monitor.
-    pub(crate) async fn take_over_past(self: Arc<Self>) {
-        self.past_is_wanted.notified().await;
+    pub(crate) async fn take_over(self: Arc<Self>) {
+        self.is_wanted.notified().await;
         let Saved { past: saved, charts } = self.read_saved().await.unwrap_or_default();
-        self.history.lock().inherit_events(&saved);
+        self.watches.history.inherit_saved(&saved);
         for (node, samples) in charts {
-            self.charts.lock().inherit(&node, samples, millis(self.core.env().now()));
+            self.watches.charts.inherit(&node, samples);
         }
+
         while !self.can_ask_for_past() {
             sleep(PERIOD).await;
         }
         let told = self.take_over_from_others().await.unwrap_or_default();
-        self.record_history();
-        let now_ms = millis(self.core.env().now());
-        let mut history = self.history.lock();
-        history.inherit_events(&told);
-        history.end_outages(now_ms);
-        history.inherit_builds(now_ms, told.builds);
-        history.inherit_builds(now_ms, saved.builds);
-        drop(history);
-        self.outdate_report();
+        self.watches.history.inherit_told(told, saved);
+        self.reports.outdate();
         self.core.readiness().set_awaits_past(false);
     }
 
@@ -106,16 +136,18 @@ impl Monitoring {
         let mut offers: Vec<_> = join_all(asks).await.into_iter().flatten().collect();
         offers.sort_by_key(|offer| offer.uptime_ms);
         let Offer { node: source, past, charted, .. } = offers.pop()?;
+
         let deadline = Instant::now() + PAST_STEP_MAX;
         // The charts of all nodes may not fit into one frame.
         for nodes in charted.chunks(16) {
             let patience = deadline.duration_since(Instant::now());
             let question = |node: &NodeId| Question::Chart { node: Some(node.clone()), after_ms: 0 };
-            let asks: Vec<_> = nodes.iter().map(|node| self.query(source, question(node), patience).boxed()).collect();
+            let asks: Vec<_> =
+                nodes.iter().map(|node| self.queries.query(source, question(node), patience).boxed()).collect();
             let answers = join_all(asks).await;
             for (node, answer) in nodes.iter().zip(answers) {
                 if let Ok(Answer::Chart(samples)) = answer {
-                    self.charts.lock().inherit(node, samples, millis(self.core.env().now()));
+                    self.watches.charts.inherit(node, samples);
                 }
             }
         }
@@ -128,14 +160,14 @@ impl Monitoring {
             let charted = self.core.topology()?.nodes().values().map(|entry| entry.id.clone()).collect();
             return Some(Offer { node, uptime_ms: 0, past: Past::default(), charted });
         }
-        match self.query(node, Question::Past, PAST_STEP_MAX).await.ok()? {
+        match self.queries.query(node, Question::Past, PAST_STEP_MAX).await.ok()? {
             Answer::Past { uptime_ms, past, charted } => Some(Offer { node, uptime_ms, past, charted }),
             _ => None,
         }
     }
 
     async fn read_saved(&self) -> Option<Saved> {
-        let path = self.past_file.clone()?;
+        let path = self.file.clone()?;
         let bytes = timeout(PAST_STEP_MAX, self.core.on_disk(move || fs::read(path))).await.ok()?.ok()?;
         let saved = Saved::from_bytes(&bytes);
         if saved.is_none() {
@@ -145,14 +177,15 @@ impl Monitoring {
     }
 
     /// Sends the figures of the last seconds to the other nodes, and saves the events and the charts.
-    pub(crate) async fn leave_past(&self) {
-        if !self.has_monitor() || !self.record_last_period() || self.core.level() < Level::AUDIT {
+    pub(crate) async fn save(&self) {
+        if !self.watches.signals.has_monitor() || !self.sampler.record_last_period() || self.core.level() < Level::AUDIT
+        {
             return;
         }
-        let Some(path) = self.past_file.clone() else { return };
-        self.record_history();
-        let past = self.history.lock().last_past();
-        let bytes = Saved { past, charts: self.charts.lock().all() }.to_bytes();
+        let Some(path) = self.file.clone() else { return };
+
+        let past = self.watches.history.last_past();
+        let bytes = Saved { past, charts: self.watches.charts.all() }.to_bytes();
         if let Ok(Err(error)) = timeout(PAST_STEP_MAX, self.core.on_disk(move || fs::write(path, bytes))).await {
             tracing::warn!(error = %line(&error), "cannot save the events and charts");
         }

@@ -1,49 +1,43 @@
 //! Asks all nodes for their figures, and makes the report of the cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use futures_util::FutureExt;
-use futures_util::future::join_all;
-
-use crate::base::{CollectTree, GroupId, NodeKey, label, line};
+use super::Surveyor;
+use crate::base::{CollectTree, NodeKey, label, line};
 use crate::entity::controls::Rank;
 use crate::ledger::millis;
 use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::Stay;
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::monitor::health::secrets::refused_by;
 use crate::node::ops::monitor::health::survey::Survey;
+use crate::node::ops::monitor::inspect::audit::AuditRecord;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
 use crate::node::ops::monitor::view::{ClusterReport, HandlerReport, Health, NodeReport, NodeState, Stop, TypeReport};
-use crate::node::ops::monitor::watch::history::{History, newest_events};
 use crate::node::ops::report::{Finding, Status};
 
-impl Monitoring {
+impl Surveyor {
     /// Returns the report of a node that has not stopped.
-    pub(crate) async fn report(self: &Arc<Self>) -> ClusterReport {
+    pub(super) async fn report(&self, audit: &AuditRecord) -> ClusterReport {
         let Some(topology) = self.core.topology_if_admitted() else {
             return self.report_alone().await;
         };
-        let survey = self.ask_all(&topology).await;
-        self.record_history();
-        let stuck = self.count_stuck();
+
+        let survey = self.survey(&topology).await;
+        self.watches.history.record();
+        let stuck = self.stuck.count();
         let mut report = self.empty_report(survey.health(stuck.unwrap_or_default()));
-        let mut history = self.history.lock();
+
         let names = self.entity_types.all_shards().into_iter().map(|(tag, name, _)| (tag, name)).collect_tree();
         let nodes = topology.nodes().keys().map(|node| NodeReport {
             program: survey.program_of(*node, &names),
-            ..self.node_report(*node, &survey, &history, report.health.status)
+            ..self.node_report(*node, &survey, report.health.status)
         });
         report.nodes = nodes.collect();
         report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
-        report.events = history.events().chain(survey.vitals.values().flat_map(|it| it.dead_letters.clone())).collect();
-        history.failures.take_from(&mut report.events);
-        let mut lasting = history.deploys();
-        lasting.extend(history.failures.events());
-        drop(history);
-        lasting.extend(self.change_events());
-        report.events = newest_events(report.events, lasting);
+
+        let own_events = survey.vitals.values().flat_map(|vitals| vitals.dead_letters.clone()).collect();
+        report.events = self.watches.history.report(own_events, audit.change_events());
+
         report.groups = survey.groups.iter().chain(&survey.unused).map(|group| survey.report_of(group)).collect();
         report.groups.sort_unstable_by_key(|group| group.id);
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
@@ -51,8 +45,8 @@ impl Monitoring {
         report.calls = survey.calls();
         report.left_out = survey.left_out();
         report.variant_users = survey.named_variant_users();
-        report.last_backup = self.backups.last();
-        report.archive = self.archiving.report();
+        report.last_backup = self.copies.backups.last();
+        report.archive = self.copies.archiving.report();
         report.mirrors = survey.mirrors().iter().map(|(name, figures)| figures.report(name)).collect();
         report.pauses = self.entity_types.steering().controls().pauses.clone();
         report.handlers = handlers(survey.vitals);
@@ -67,11 +61,12 @@ impl Monitoring {
 
     /// Returns the report of a node that is in no cluster.
     async fn report_alone(&self) -> ClusterReport {
-        let details = self.vitals().details;
+        let details = self.queries.own().vitals().details;
         let member = self.core.links().cluster().map(|cluster| cluster.me().clone());
         let advice = format!("It waits for {}.", line(&details.waits_for.as_deref().unwrap_or("its shutdown")));
         let mut report =
             self.empty_report(Health::unknown(format!("{} is in no cluster.", label(self.core.id())), &advice));
+
         report.nodes.push(NodeReport {
             id: self.core.id().clone(),
             zone: member.as_ref().and_then(|member| member.zone()).map(str::to_owned),
@@ -91,9 +86,10 @@ impl Monitoring {
             is_canary: false,
             process: None,
         });
-        report.health.findings.extend(refused_by(&self.wrong_secrets().dialled, Status::Unknown));
+
+        report.health.findings.extend(refused_by(&self.queries.own().wrong_secrets().dialled, Status::Unknown));
         let name = label(self.core.id()).to_string();
-        report.health.findings.extend(self.faults().failed_look_ups(&name, "Start them."));
+        report.health.findings.extend(self.queries.own().faults().failed_look_ups(&name, "Start them."));
         report.health.findings.extend(self.stalled_cluster().await);
         report
     }
@@ -101,38 +97,35 @@ impl Monitoring {
     /// Returns a finding if this node waits for a cluster that cannot decide anything.
     async fn stalled_cluster(&self) -> Option<Finding> {
         let members = self.core.links().members();
-        let answers =
-            join_all(members.iter().map(|member| self.vitals_of(member.key).boxed()).collect::<Vec<_>>()).await;
-        let is_stalled = |vitals: &Option<Vitals>| vitals.iter().flat_map(|it| &it.concerns).any(|it| it.is_stalled);
-        let (member, _) = members.iter().zip(answers).find(|(_, vitals)| is_stalled(vitals))?;
+        let vitals = self.queries.vitals_of_each(members.iter().map(|member| member.key).collect()).await;
+        let is_stalled = |vitals: &Vitals| vitals.concerns.as_ref().is_some_and(|concerns| concerns.is_stalled);
+        let member = members.iter().find(|member| vitals.get(&member.key).is_some_and(is_stalled))?;
+
         Some(Finding {
             status: Status::Unknown,
             text: format!("The cluster of {} has no leader, so it admits no node.", label(&member.id)),
             remedy: format!(
                 "Start its stopped nodes with their data folders. If these are lost, run `{}`.",
-                self.recover_command(&member.addr)
+                self.queries.own().recover_command(&member.addr)
             ),
         })
     }
 
-    /// Returns the leader of a group from its announcement, or from the replica on this node.
-    pub(crate) fn known_leader(&self, group: GroupId) -> Option<NodeKey> {
-        let followed = || self.core.host().group(group)?.leadership().borrow().leader;
-        self.core.router().leader(group).map(|leading| leading.leader).or_else(followed).map(|leader| leader.node)
-    }
-
-    fn node_report(&self, node: NodeKey, survey: &Survey<'_>, history: &History, status: Status) -> NodeReport {
+    fn node_report(&self, node: NodeKey, survey: &Survey<'_>, status: Status) -> NodeReport {
         let entry = &survey.topology.nodes()[&node];
-        let seen = history.node(node);
-        let member = seen.and_then(|seen| seen.member.as_ref());
-        let since = seen.and_then(|seen| seen.unreachable_since_ms);
+        let member = self.watches.history.last_member(node);
+        let member = member.as_ref();
         let state = match entry.stay {
             _ if !survey.reachable.contains(&node) => NodeState::Unreachable,
             Stay::Leaves => NodeState::Leaving,
             Stay::Stays | Stay::Away => NodeState::Up,
         };
-        let since = since.filter(|_| state == NodeState::Unreachable);
+        let since = match state {
+            NodeState::Unreachable => self.watches.history.unreachable_since_ms(node),
+            NodeState::Up | NodeState::Leaving => None,
+        };
         let removal = |since: u64| since.checked_add(self.reconciler.remove_after.as_millis().try_into().ok()?);
+
         NodeReport {
             id: entry.id.clone(),
             address: member.map(|member| member.addr.clone()),
@@ -140,7 +133,7 @@ impl Monitoring {
             state,
             unreachable_since_ms: since,
             // Without majorities, the cluster replaces no node.
-            removal_ms: since.filter(|_| status < Status::Unavailable).and_then(removal),
+            removal_ms: if status < Status::Unavailable { since.and_then(removal) } else { None },
             stop: survey.stop(node),
             leave_warning: lost_redundancy(survey.topology, node),
             build: self.entity_types.steering().build_of(node).map(|label| label.to_string()),

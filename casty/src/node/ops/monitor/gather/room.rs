@@ -6,9 +6,11 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::{NodeKey, StableMap};
+use crate::entity::EntityTypes;
 use crate::entity::retention::Room;
-use crate::node::ops::monitor::Monitoring;
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Question};
+use crate::node::ops::monitor::queries::Queries;
 use crate::node::ops::monitor::view::Disk;
 
 /// The reserve of a disk is a tenth of its size within these bounds, and never more than half of it.
@@ -28,9 +30,20 @@ fn room_on(disk: Option<Disk>, groups: u64) -> Room {
     if free < reserve { Room::Short { free, groups } } else { Room::Enough }
 }
 
-impl Monitoring {
+/// Asks the replicas of the groups that this node leads how full their disks are.
+pub(crate) struct RoomWatch {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    queries: Arc<Queries>,
+}
+
+impl RoomWatch {
+    pub(crate) fn new(core: Arc<Core>, entity_types: EntityTypes, queries: Arc<Queries>) -> Arc<Self> {
+        Arc::new(Self { core, entity_types, queries })
+    }
+
     /// Starts to tell the runners of this node how much room their groups have for ended runs.
-    pub(crate) fn watch_room(self: &Arc<Self>) {
+    pub(crate) fn start(self: &Arc<Self>) {
         match self.core.stores().vitals() {
             None => self.entity_types.retention().set_in_memory(),
             Some(disk) if disk.space.is_some() => self.core.tasks().spawn(self.clone().watch_disks()),
@@ -59,7 +72,7 @@ impl Monitoring {
             nodes.sort_unstable();
             nodes.dedup();
             disks.retain(|node, _| nodes.contains(node));
-            for (node, answer) in self.query_each(nodes, Question::Vitals, PATIENCE).await {
+            for (node, answer) in self.queries.query_each(nodes, Question::Vitals, PATIENCE).await {
                 let Answer::Vitals(vitals) = answer else { continue };
                 // A disk that is closed or cannot be measured has no figures either, but it has been synced.
                 let has_synced = vitals.details.sync_time.counts.iter().any(|count| *count > 0);

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use super::survey::Survey;
 use crate::base::label;
+use crate::entity::Steering;
 use crate::entity::controls::{Pause, Rank, Stage};
 use crate::net::Role;
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::report::words::{argument, form, span};
 use crate::node::ops::report::{Finding, Status};
 
-impl Monitoring {
-    pub(crate) fn control_findings(&self, survey: &Survey<'_>) -> Vec<Finding> {
-        let steering = self.entity_types.steering();
+impl Survey<'_> {
+    pub(crate) fn control_findings(&self, steering: &Steering) -> Vec<Finding> {
         let controls = steering.controls();
-        let mut findings: Vec<_> = controls.pauses.iter().map(|pause| paused(pause, survey.now)).collect();
+        let mut findings: Vec<_> = controls.pauses.iter().map(|pause| paused(pause, self.now)).collect();
+
         let mut unproven = BTreeMap::<_, Vec<_>>::new();
-        for (&node, entry) in survey.topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica) {
+        for (&node, entry) in self.topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica) {
             let Some(build) = steering.build_of(node) else { continue };
             match steering.rank(node, None) {
                 Rank::Proven => {}
@@ -29,10 +29,10 @@ impl Monitoring {
                 }),
             }
         }
+
         for (build, nodes) in unproven {
-            let first = argument(survey.topology.nodes()[&nodes[0]].id.as_str());
-            let subject =
-                format!("{} {}", survey.names(nodes.iter().copied(), "and"), form(nodes.len(), "runs", "run"));
+            let first = argument(self.topology.nodes()[&nodes[0]].id.as_str());
+            let subject = format!("{} {}", self.names(nodes.iter().copied(), "and"), form(nodes.len(), "runs", "run"));
             let is_stopped = controls.trial_at(Stage::Stopped).is_some_and(|trial| trial.build == build);
             let kind = if is_stopped { "stopped" } else { "new" };
             let remedy = if is_stopped {

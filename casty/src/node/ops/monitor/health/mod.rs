@@ -21,13 +21,6 @@ use crate::entity::table::StuckCount;
 use crate::node::ops::report::Status;
 use crate::node::ops::report::words::form;
 
-impl Health {
-    /// Returns the health that a node reports if it cannot judge its cluster.
-    pub(crate) fn unknown(headline: String, advice: &str) -> Self {
-        Self { status: Status::Unknown, headline, advice: advice.to_owned(), may_fail: None, findings: Vec::new() }
-    }
-}
-
 impl Survey<'_> {
     /// Returns the health of a cluster with this much stuck work.
     pub(super) fn health(&self, stuck: StuckCount) -> Health {

@@ -1,14 +1,19 @@
 //! Reads this node's copy of the audit record.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::Serialize;
 
-use crate::base::{EntityId, NodeId, label, line};
+use super::Inspectors;
+use crate::base::{EntityId, GroupId, Level, NodeId, label, line};
 pub use crate::node::cluster::meta::audit::AuditOutcome;
 use crate::node::cluster::meta::audit::{Act, Entry, OfType, Published, hash_of};
-use crate::node::ops::monitor::Monitoring;
+use crate::node::core::Core;
+use crate::node::ops::monitor::queries::Queries;
 use crate::node::ops::monitor::view::Event;
-use crate::node::ops::report::Status;
 use crate::node::ops::report::words::form;
+use crate::node::ops::report::{MonitorError, Status};
 
 /// The most events about the changes of operators.
 const CHANGE_EVENTS_MAX: usize = 30;
@@ -118,7 +123,7 @@ impl AuditQuery {
     }
 
     /// Returns the part of an entry that matches.
-    pub(crate) fn select(&self, entry: &Entry) -> Option<AuditEntry> {
+    fn select(&self, entry: &Entry) -> Option<AuditEntry> {
         let Entry { number, time_ms, until_ms, outcome, .. } = *entry;
         let is_of_other = self.by.is_some() && self.by != entry.act.by;
         if is_of_other || until_ms < self.since_ms || self.before.is_some_and(|before| number >= before) {
@@ -162,19 +167,64 @@ fn event_of(entry: &Entry) -> Event {
     Event { time_ms: entry.time_ms, status, text: format!("{}{end}", line(&text)) }
 }
 
-impl Monitoring {
-    /// Returns the sender with which the meta group publishes the record on this node.
-    pub(crate) fn audit_record(&self) -> &Published {
-        &self.audit_record
+/// This node's copy of the audit record.
+pub(crate) struct AuditRecord {
+    core: Arc<Core>,
+    inspectors: Arc<Inspectors>,
+    queries: Arc<Queries>,
+    record: Published,
+    keep: Duration,
+}
+
+impl AuditRecord {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        inspectors: Arc<Inspectors>,
+        queries: Arc<Queries>,
+        keep: Duration,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, inspectors, queries, record: Published::default(), keep })
     }
 
-    pub(crate) fn audit_keep_ms(&self) -> u64 {
-        self.audit_keep.as_millis().try_into().unwrap_or(u64::MAX)
+    /// Returns the sender with which the meta group publishes the record on this node.
+    pub(crate) fn published(&self) -> &Published {
+        &self.record
+    }
+
+    pub(crate) fn keep_ms(&self) -> u64 {
+        self.keep.as_millis().try_into().unwrap_or(u64::MAX)
     }
 
     pub(crate) fn change_events(&self) -> Vec<Event> {
-        let record = self.audit_record.borrow().clone();
+        let record = self.record.borrow().clone();
         let changes = record.entries.iter().rev().filter(|entry| !entry.is_refusal());
         changes.take(CHANGE_EVENTS_MAX).map(|entry| event_of(entry)).collect()
+    }
+
+    /// Waits until this node has applied all that the leader of the meta group has. Returns `false` if that takes too long.
+    pub(crate) async fn catch_up(&self) -> bool {
+        let Some(leader) = self.core.known_leader(GroupId::META) else { return false };
+        let Some(vitals) = self.queries.vitals_of(leader).await else { return false };
+        let still_leads = vitals.led.iter().any(|led| led.group == GroupId::META && led.is_followed());
+        still_leads && self.queries.catch_up(vitals.concerns.and_then(|concerns| concerns.decided)).await
+    }
+
+    pub(crate) async fn list(&self, query: &AuditQuery) -> Result<AuditList, MonitorError> {
+        let is_current = self.catch_up().await;
+        if let Some(entity_type) = &query.entity_type {
+            // A mistyped name must not look like a type that nobody has changed.
+            self.inspectors.of(entity_type)?;
+        }
+
+        let record = self.record.borrow().clone();
+        let mut selected = record.entries.iter().rev().filter_map(|entry| query.select(entry));
+        let entries: Vec<_> = selected.by_ref().take(query.limit).collect();
+        Ok(AuditList {
+            next: selected.next().map(|entry| entry.number.saturating_add(1)),
+            entries,
+            keep_ms: (self.core.level() >= Level::AUDIT).then(|| self.keep_ms()),
+            dropped_until_ms: record.dropped_until_ms.filter(|until_ms| *until_ms >= query.since_ms),
+            is_current,
+        })
     }
 }

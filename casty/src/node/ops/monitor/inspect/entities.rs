@@ -7,8 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::Serialize;
 
+use super::Inspectors;
 use super::flows::RunReport;
-use super::stuck::{StuckReport, is_post_to};
+use super::stuck::{StuckReport, StuckWork, is_post_to};
 use crate::actor::registration::Registration;
 use crate::actor::{Env, FromId, Registered};
 use crate::base::{EntityId, GroupId, Level, NodeId, label};
@@ -17,7 +18,6 @@ use crate::codec::stack;
 use crate::entity::orders::Activity;
 use crate::entity::table::{Committed, MapEnds};
 use crate::ledger::{EFFECT_BYTES_MAX, FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE, millis};
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::report::{MonitorError, unread};
 use crate::state::{self, Layout, Persistent, Restoring, ShowFields, maps_in, split_name};
 
@@ -190,17 +190,20 @@ fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -
     LiveEntity { handler, waiting }
 }
 
-impl Monitoring {
+impl Inspectors {
     pub(crate) async fn entity_report(
-        self: &Arc<Self>,
+        &self,
         entity_type: &str,
         id: EntityId,
+        stuck_work: &Arc<StuckWork>,
     ) -> Result<EntityReport, MonitorError> {
-        let inspector = self.inspector(entity_type)?.urgent();
-        self.count_stuck();
-        let stuck = self.last_stuck();
+        let inspector = self.of(entity_type)?.urgent();
+        // Listing stuck work takes long, so the report has the last list, and begins the next one.
+        stuck_work.count();
+        let stuck = stuck_work.last();
         let stuck_incoming: Vec<_> =
             stuck.iter().filter(|stuck| is_post_to(stuck, entity_type, &id)).map(StuckReport::of).collect();
+
         let stateless = || {
             let posts = if stuck_incoming.is_empty() { "" } else { "; posts to it are stuck, see `casty stuck`" };
             MonitorError::NotFound(format!("stored state of `{}/{}`{posts}", label(&entity_type), label(&id)))
@@ -213,6 +216,7 @@ impl Monitoring {
         let may_have_runs = !reminders.is_empty() && self.core.level() >= Level::FLOWS;
         let runs = if may_have_runs { inspector.runs(&id).await.map_err(unread)? } else { Vec::new() };
         reminders.retain(|(name, ..)| runs.iter().all(|run| run.name != *name));
+
         let read_ms = millis(self.core.env().now());
         let group = inspector.group_of(&id);
         let actor = &inspector.declaration.actor;
@@ -227,11 +231,12 @@ impl Monitoring {
         });
         let version = decoded.as_ref().map(|(state, _)| state.version);
         let stuck = stuck.iter().filter(|stuck| (stuck.entity_type(), stuck.entity()) == (entity_type, &id));
+
         Ok(EntityReport {
             entity_type: entity_type.to_owned(),
             actor: actor.clone(),
             group,
-            node: self.known_leader(group).and_then(|node| self.core.name_of(node)),
+            node: self.core.known_leader(group).and_then(|node| self.core.name_of(node)),
             read_ms,
             records,
             bytes,

@@ -2,12 +2,11 @@
 
 use serde::Serialize;
 
+use super::Inspectors;
 use crate::base::{EntityId, Level, line};
 use crate::codec::tag;
-use crate::entity::Inspector;
 use crate::entity::table::{Place, RunCount, SeenRun};
 use crate::ledger::{FlowOf, Kind, OpenStep};
-use crate::node::ops::monitor::Monitoring;
 
 /// The runs of all entity types.
 #[derive(Clone, Debug, Serialize)]
@@ -106,18 +105,25 @@ impl RunReport {
     }
 }
 
-impl Monitoring {
+impl Inspectors {
     pub(crate) async fn list_flows(&self) -> FlowList {
         let mut list = FlowList { flows: Vec::new(), errors: Vec::new() };
-        let mut declared = self.entity_types.declared();
-        // Entities have no flows in a database, or at a lower level.
-        declared.retain(|declaration| declaration.store.is_none() && self.core.level() >= Level::FLOWS);
-        declared.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        for declaration in declared {
-            let entity_type = declaration.name.clone();
-            let counts = Inspector::new(self.core.router().clone(), &self.entity_types, declaration).count_runs().await;
-            let counts = counts.map_err(|error| list.errors.push(line(&error).to_string())).unwrap_or_default();
-            let flows = self.entity_types.flows(tag(&entity_type)).unwrap_or_default();
+        if self.core.level() < Level::FLOWS {
+            // No entity has a flow yet, and some leaders would not understand the question.
+            return list;
+        }
+
+        for inspector in self.in_groups() {
+            let entity_type = &inspector.declaration.name;
+            let counts = match inspector.count_runs().await {
+                Ok(counts) => counts,
+                Err(error) => {
+                    list.errors.push(line(&error).to_string());
+                    continue;
+                }
+            };
+
+            let flows = self.entity_types.flows(tag(entity_type)).unwrap_or_default();
             for ((flow, version, place), RunCount { runs, stuck, earliest: (earliest_ms, earliest_id) }) in counts.0 {
                 let (kind, step) = match place {
                     Place::Planned => ("planned", None),

@@ -9,15 +9,39 @@ pub(crate) mod runs;
 pub(crate) mod stuck;
 pub(crate) mod top;
 
-use super::Monitoring;
+use std::sync::Arc;
+
 use crate::base::label;
-use crate::entity::Inspector;
+use crate::entity::{EntityTypes, Inspector};
+use crate::node::core::Core;
 use crate::node::ops::report::MonitorError;
 
-impl Monitoring {
-    pub(crate) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
+/// Reads the entities of any type by its name, without calling them. It has no state.
+pub(crate) struct Inspectors {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+}
+
+impl Inspectors {
+    pub(crate) fn new(core: Arc<Core>, entity_types: EntityTypes) -> Arc<Self> {
+        Arc::new(Self { core, entity_types })
+    }
+
+    /// Returns the inspector of one entity type.
+    pub(crate) fn of(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
         let unknown = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
         let declaration = self.entity_types.named(entity_type).ok_or_else(unknown)?;
         Ok(Inspector::new(self.core.router().clone(), &self.entity_types, declaration))
+    }
+
+    /// Returns an inspector for each type whose entities are stored in groups, by name. Entities in a database have no
+    /// reminders, posts or flows, and cannot be counted.
+    fn in_groups(&self) -> Vec<Inspector> {
+        let mut declared = self.entity_types.declared();
+        declared.retain(|declaration| declaration.store.is_none());
+        declared.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+
+        let inspector = |declaration| Inspector::new(self.core.router().clone(), &self.entity_types, declaration);
+        declared.into_iter().map(inspector).collect()
     }
 }

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::Inspectors;
 use crate::base::line;
-use crate::entity::Inspector;
 use crate::entity::table::{Place, RunCount, RunCounts};
 use crate::ledger::RunState;
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::report::MonitorError;
 
 /// The ended runs of all entity types.
@@ -65,18 +64,13 @@ impl OutcomeCount {
     }
 }
 
-impl Monitoring {
+impl Inspectors {
     pub(crate) async fn list_outcomes(&self) -> Result<OutcomeList, MonitorError> {
         self.check_level_of_runs()?;
         let mut list = OutcomeList { outcomes: Vec::new(), errors: Vec::new() };
-        let mut declared = self.entity_types.declared();
-        // Entities in a database have no flows.
-        declared.retain(|declaration| declaration.store.is_none());
-        declared.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-        for declaration in declared {
-            let entity_type = declaration.name.clone();
-            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration).count_outcomes().await {
-                Ok(counts) => list.outcomes.extend(OutcomeCount::all_of(&entity_type, counts)),
+        for inspector in self.in_groups() {
+            match inspector.count_outcomes().await {
+                Ok(counts) => list.outcomes.extend(OutcomeCount::all_of(&inspector.declaration.name, counts)),
                 Err(error) => list.errors.push(line(&error).to_string()),
             }
         }

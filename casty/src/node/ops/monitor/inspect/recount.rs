@@ -34,6 +34,7 @@ impl Recount {
     }
 
     pub(crate) fn end(&mut self, is_complete: bool) {
+        debug_assert!(self.is_running(), "a count ends that has not begun");
         let took = self.begun.take().map_or(Duration::ZERO, |begun| begun.elapsed());
         // A count that has waited for a group in vain was no work.
         let pause = if is_complete { PAUSE_FACTOR * took } else { Duration::ZERO };

@@ -3,13 +3,12 @@
 use futures_util::{StreamExt, TryStreamExt};
 use serde::Serialize;
 
+use super::Inspectors;
 use crate::base::{EntityId, Level, label};
-use crate::entity::Inspector;
 use crate::entity::table::{RunFilter, RunLine, RunView};
 use crate::ledger::{
     Cancel, CancelCause, History, ItemState, Items, Kind, RunState, StepEnd, StepRecord, UndoState, millis,
 };
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::report::{MonitorError, unread};
 
 /// The runs that [`Monitor::runs`](crate::monitor::Monitor::runs) lists. The default has the first 50 of all.
@@ -385,7 +384,7 @@ impl RunSummary {
     }
 }
 
-impl Monitoring {
+impl Inspectors {
     pub(super) fn check_level_of_runs(&self) -> Result<(), MonitorError> {
         if self.core.level() < Level::RUNS {
             let why = "cannot read or cancel single runs: the cluster has not risen to the level of casty 0.1.3; upgrade all nodes, or use \
@@ -398,17 +397,12 @@ impl Monitoring {
     pub(crate) async fn list_runs(&self, query: &RunQuery) -> Result<RunList, MonitorError> {
         self.check_level_of_runs()?;
         let mut inspectors = match &query.entity_type {
-            Some(entity_type) => vec![self.inspector(entity_type)?],
-            None => {
-                let declared = self.entity_types.declared().into_iter();
-                declared
-                    .map(|declaration| Inspector::new(self.core.router().clone(), &self.entity_types, declaration))
-                    .collect()
-            }
+            Some(entity_type) => vec![self.of(entity_type)?],
+            None => self.in_groups(),
         };
         // Entities have no flows in a database.
         inspectors.retain(|inspector| inspector.declaration.store.is_none());
-        inspectors.sort_unstable_by(|one, other| one.declaration.name.cmp(&other.declaration.name));
+
         let filter = RunFilter {
             entity: query.id.clone(),
             flow: query.flow.clone(),
@@ -416,6 +410,7 @@ impl Monitoring {
             states: query.states.clone(),
             has_short_names: true,
         };
+
         let mut runs = Vec::new();
         for inspector in inspectors {
             let entity_type = &inspector.declaration.name;
@@ -439,7 +434,7 @@ impl Monitoring {
 
     pub(crate) async fn run_details(&self, name: &RunName) -> Result<RunDetails, MonitorError> {
         self.check_level_of_runs()?;
-        let view = self.inspector(&name.entity_type)?.urgent().run(&name.id, &name.run).await.map_err(unread)?;
+        let view = self.of(&name.entity_type)?.urgent().run(&name.id, &name.run).await.map_err(unread)?;
         let view =
             view.ok_or_else(|| MonitorError::NotFound(format!("{name}; it may have ended, and is no longer kept")))?;
         Ok(RunDetails::of(name.clone(), view, millis(self.core.env().now())))

@@ -5,17 +5,19 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use serde::Serialize;
 
+use super::Inspectors;
 use super::recount::Recount;
 use crate::actor::{Env, Registered};
-use crate::base::{EntityId, StableMap, label, line, stable_hash_parts};
+use crate::base::{EntityId, Level, StableMap, label, line, stable_hash_parts};
 use crate::codec::stack;
 use crate::entity::table::{StuckCount, StuckRow};
-use crate::entity::{Inspector, Stuck, StuckKind};
+use crate::entity::{Stuck, StuckKind};
 use crate::ledger::{RunKey, StoredMessage, millis};
-use crate::node::ops::monitor::Monitoring;
-use crate::node::ops::report::MonitorError;
+use crate::node::core::Core;
+use crate::node::ops::report::{MonitorError, unread};
 use crate::state::{ShowFields, masked};
 
 /// The stuck work of all entity types.
@@ -86,13 +88,13 @@ pub struct StuckCause {
 /// The message of stuck work. `Debug` leaves its content out.
 #[derive(Clone)]
 pub struct StuckMessage {
-    pub(crate) message: StoredMessage,
-    pub(crate) env: Arc<Env>,
+    message: StoredMessage,
+    env: Arc<Env>,
 }
 
 /// The result of the last listing of stuck work.
 #[derive(Default)]
-pub(crate) struct LastListing {
+struct LastListing {
     stuck: Option<(Arc<[Stuck]>, StuckCount)>,
     recount: Recount,
 }
@@ -125,7 +127,7 @@ impl fmt::Debug for StuckMessage {
 }
 
 impl StuckReport {
-    pub(crate) fn of(stuck: &Stuck) -> Self {
+    pub(super) fn of(stuck: &Stuck) -> Self {
         let (kind, name, target_type, target_id, posts) = match stuck.kind().clone() {
             StuckKind::Reminder { name } => ("reminder", Some(name), None, None, None),
             StuckKind::Flow { name } => ("flow", Some(name), None, None, None),
@@ -166,7 +168,7 @@ fn pattern<'a>(reason: &'a str, ids: impl Iterator<Item = &'a str>) -> String {
 }
 
 /// Groups stuck work that is listed with the oldest first.
-pub(crate) fn causes(stuck: &[StuckReport]) -> Vec<StuckCause> {
+fn causes(stuck: &[StuckReport]) -> Vec<StuckCause> {
     let mut causes = Vec::new();
     let mut places = StableMap::default();
     for it in stuck {
@@ -184,20 +186,43 @@ pub(super) fn is_post_to(stuck: &Stuck, target_type: &str, target: &EntityId) ->
     matches!(stuck.kind(), StuckKind::Post { entity_type, entity, .. } if entity_type == target_type && entity == target)
 }
 
-impl Monitoring {
+/// Lists stuck work, and keeps the last list for the reports.
+pub(crate) struct StuckWork {
+    core: Arc<Core>,
+    inspectors: Arc<Inspectors>,
+    listing: Mutex<LastListing>,
+}
+
+impl StuckWork {
+    pub(crate) fn new(core: Arc<Core>, inspectors: Arc<Inspectors>) -> Arc<Self> {
+        Arc::new(Self { core, inspectors, listing: Mutex::default() })
+    }
+
+    /// Lists the stuck work of all types now.
+    pub(crate) async fn list(&self) -> StuckList {
+        let (stuck, StuckCount { count, is_cut }, errors) = self.scan().await;
+        let stuck: Vec<_> = stuck.iter().map(StuckReport::of).collect();
+        StuckList { causes: causes(&stuck), stuck, count, is_cut, errors }
+    }
+
+    pub(crate) async fn message_of(&self, stuck: &StuckReport) -> Result<Option<StuckMessage>, MonitorError> {
+        if self.core.level() < Level::OPERATOR {
+            // Its leader may not understand the question.
+            return Ok(None);
+        }
+        let message = self.handle_of(stuck)?.read_message().await.map_err(unread)?;
+        Ok(message.map(|message| StuckMessage { message, env: self.core.env().clone() }))
+    }
+
     /// Lists the stuck work of all types, the oldest first. Also returns its number, and why types are missing.
-    pub(crate) async fn list_stuck(&self) -> (Arc<[Stuck]>, StuckCount, Vec<String>) {
+    async fn scan(&self) -> (Arc<[Stuck]>, StuckCount, Vec<String>) {
         let mut stuck = Vec::new();
         let mut count = StuckCount::default();
         let mut errors = Vec::new();
-        let mut declared = self.entity_types.declared();
-        // Entities have no reminders or posts in a database, or at level 0.
-        declared.retain(|declaration| declaration.store.is_none() && self.core.level() > 0);
-        for declaration in declared {
-            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration)
-                .stuck(self.core.level())
-                .await
-            {
+        // Entities have no reminders or posts at level 0.
+        let inspectors = if self.core.level() > 0 { self.inspectors.in_groups() } else { Vec::new() };
+        for inspector in inspectors {
+            match inspector.stuck(self.core.level()).await {
                 Ok((listed, counted)) => {
                     stuck.extend(listed);
                     count.add(counted);
@@ -205,7 +230,8 @@ impl Monitoring {
                 Err(error) => errors.push(line(&error).to_string()),
             }
         }
-        let controls = self.entity_types.steering().controls();
+
+        let controls = self.inspectors.entity_types.steering().controls();
         for stuck in &mut stuck {
             stuck.explain(&controls);
         }
@@ -216,34 +242,34 @@ impl Monitoring {
     }
 
     /// Has the stuck work listed again soon, because an operator has changed it.
-    pub(crate) fn outdate_stuck(&self) {
+    pub(crate) fn outdate(&self) {
         self.listing.lock().recount.outdate();
     }
 
-    pub(crate) fn last_stuck(&self) -> Arc<[Stuck]> {
+    pub(crate) fn last(&self) -> Arc<[Stuck]> {
         self.listing.lock().stuck.clone().unwrap_or_default().0
     }
 
     /// Returns the count of the last listing, and begins the next one if it is due.
-    pub(crate) fn count_stuck(self: &Arc<Self>) -> Option<StuckCount> {
+    pub(crate) fn count(self: &Arc<Self>) -> Option<StuckCount> {
         let mut listing = self.listing.lock();
         if !self.core.readiness().stops() && listing.recount.begin() {
-            let monitoring = self.clone();
+            let work = self.clone();
             self.core.tasks().spawn(async move {
-                let (.., errors) = monitoring.list_stuck().await;
-                monitoring.listing.lock().recount.end(errors.is_empty());
+                let (.., errors) = work.scan().await;
+                work.listing.lock().recount.end(errors.is_empty());
             });
         }
         listing.stuck.as_ref().map(|(_, count)| *count)
     }
 
     pub(crate) fn handle_of(&self, stuck: &StuckReport) -> Result<Stuck, MonitorError> {
-        Ok(self.inspector(&stuck.entity_type)?.urgent().stuck_row(stuck.row.clone()))
+        Ok(self.inspectors.of(&stuck.entity_type)?.urgent().stuck_row(stuck.row.clone()))
     }
 
     /// Counts the listed stuck work whose last attempt has failed.
     pub(crate) async fn count_failing(&self) -> u64 {
-        let (stuck, ..) = self.list_stuck().await;
+        let (stuck, ..) = self.scan().await;
         stuck.iter().filter(|stuck| stuck.failures() > 0).count() as u64
     }
 }

@@ -8,17 +8,18 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use serde::Serialize;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::Inspectors;
 use super::recount::Recount;
 use crate::base::{EntityId, Level, NodeKey, label, line};
-use crate::entity::Inspector;
 use crate::entity::ranking::{Ranked, TOP_ENTITIES_MAX};
 use crate::entity::table::Sizes;
 use crate::ledger::millis;
-use crate::node::ops::monitor::Monitoring;
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Question, Ranks};
-use crate::node::ops::monitor::queries::VITALS_MAX;
+use crate::node::ops::monitor::queries::{Queries, VITALS_MAX};
 
 /// How long a report waits for a count that is under way.
 const COUNT_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -111,7 +112,7 @@ pub struct LargeEntity {
 
 /// The result of the last count of all entities.
 #[derive(Default)]
-pub(crate) struct Census {
+struct Census {
     /// By the name of the type.
     sizes: BTreeMap<String, Sizes>,
     counted_ms: Option<u64>,
@@ -119,7 +120,19 @@ pub(crate) struct Census {
     recount: Recount,
 }
 
-impl Monitoring {
+/// Finds the entities that stand out, and keeps the last count.
+pub(crate) struct Top {
+    core: Arc<Core>,
+    inspectors: Arc<Inspectors>,
+    queries: Arc<Queries>,
+    census: watch::Sender<Census>,
+}
+
+impl Top {
+    pub(crate) fn new(core: Arc<Core>, inspectors: Arc<Inspectors>, queries: Arc<Queries>) -> Arc<Self> {
+        Arc::new(Self { core, inspectors, queries, census: watch::Sender::default() })
+    }
+
     /// Begins the next count of all entities if it is due.
     fn count_entities(self: &Arc<Self>) {
         let mut begins = false;
@@ -127,11 +140,11 @@ impl Monitoring {
         if !begins {
             return;
         }
-        let monitoring = self.clone();
+        let top = self.clone();
         self.core.tasks().spawn(async move {
-            let (sizes, errors) = monitoring.sizes().await;
-            let counted_ms = Some(millis(monitoring.core.env().now()));
-            monitoring.census.send_modify(|census| {
+            let (sizes, errors) = top.sizes().await;
+            let counted_ms = Some(millis(top.core.env().now()));
+            top.census.send_modify(|census| {
                 census.recount.end(errors.is_empty());
                 census.sizes = sizes;
                 census.errors = errors;
@@ -147,9 +160,10 @@ impl Monitoring {
             errors.push("cannot count the entities before the cluster has the level of casty 0.1.2".to_owned());
             return (sizes, errors);
         }
-        for declaration in self.entity_types.declared().into_iter().filter(|declaration| declaration.store.is_none()) {
-            let name = declaration.name.clone();
-            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration).sizes().await {
+
+        for inspector in self.inspectors.in_groups() {
+            let name = inspector.declaration.name.clone();
+            match inspector.sizes().await {
                 Ok(counted) => drop(sizes.insert(name, counted)),
                 Err(error) => errors.push(line(&error).to_string()),
             }
@@ -159,10 +173,11 @@ impl Monitoring {
 
     /// Returns the ranks of a node, and the time that they cover.
     async fn ranks_of(&self, node: NodeKey) -> Option<(Ranks, u64)> {
-        let Ok(Answer::Ranks { mut ranks, span_ms }) = self.query(node, Question::Ranks, VITALS_MAX).await else {
+        let Ok(Answer::Ranks { mut ranks, span_ms }) = self.queries.query(node, Question::Ranks, VITALS_MAX).await
+        else {
             return None;
         };
-        ranks.panicked = self.vitals_of(node).await?.troubles.panicked;
+        ranks.panicked = self.queries.vitals_of(node).await?.troubles.panicked;
         Some((ranks, span_ms))
     }
 
@@ -171,6 +186,7 @@ impl Monitoring {
         let topology = self.core.topology();
         let nodes: Vec<_> = topology.iter().flat_map(|topology| topology.nodes()).collect();
         let answers = join_all(nodes.iter().map(|(node, _)| self.ranks_of(**node).boxed()).collect::<Vec<_>>()).await;
+
         let mut all = Vec::new();
         let mut longest = 1;
         let mut errors = Vec::new();
@@ -185,7 +201,7 @@ impl Monitoring {
         (Ranks::merged(all.iter()), longest, errors)
     }
 
-    pub(crate) async fn top(self: &Arc<Self>) -> TopReport {
+    pub(crate) async fn report(self: &Arc<Self>) -> TopReport {
         self.count_entities();
         let (ranks, span_ms, mut errors) = self.ranks_of_all().await;
         let mut counts = self.census.subscribe();
@@ -193,17 +209,21 @@ impl Monitoring {
         _ = timeout(COUNT_WAIT_MAX, counts.wait_for(|census| !census.recount.is_running()).map(drop)).await;
         let census = counts.borrow();
         errors.extend(census.errors.iter().cloned());
+
         let size_of = |name: String| {
             let sizes = census.sizes.get(&name);
             TypeSize { name, stored: sizes.map(|it| it.entities), bytes: sizes.map(|it| it.bytes) }
         };
-        let mut types: Vec<_> = self.entity_types.declared().into_iter().map(|it| size_of(it.name)).collect();
+        let mut types: Vec<_> =
+            self.inspectors.entity_types.declared().into_iter().map(|it| size_of(it.name)).collect();
         types.sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let mut all = Sizes::default();
         for sizes in census.sizes.values() {
             all.add(sizes.clone());
         }
-        let named = |((entity_type, id), figure): Ranked| Some((self.entity_types.name(entity_type)?, id, figure));
+
+        let named =
+            |((entity_type, id), figure): Ranked| Some((self.inspectors.entity_types.name(entity_type)?, id, figure));
         let large = |(entity_type, id, bytes)| LargeEntity { entity_type, id, bytes };
         let panicking = |(entity_type, id, panics)| PanickingEntity { entity_type, id, panics };
         let busy = |(entity_type, id, requests): (_, _, u64)| BusyEntity {

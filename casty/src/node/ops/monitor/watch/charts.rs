@@ -1,10 +1,14 @@
 //! Keeps the last hour of the charts.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::traffic::PERIOD;
 use crate::base::NodeId;
-use crate::node::ops::monitor::gather::sampler::Begin;
+use crate::ledger::millis;
+use crate::node::core::Core;
 use crate::node::ops::monitor::view::{ProcessReport, Sample};
 
 pub(crate) const PERIOD_MS: u64 = PERIOD.as_millis() as u64;
@@ -19,14 +23,9 @@ const CHART_SAMPLES_MAX: usize = 720;
 const CHARTED_NODES_MAX: usize = 256;
 
 #[derive(Default)]
-pub(crate) struct Charts {
+struct Charts {
     /// The samples of each node, the oldest first.
     nodes: BTreeMap<NodeId, VecDeque<Sample>>,
-    /// The counters of this node at the begin of the present period.
-    pub(crate) begin: Option<Begin>,
-    /// Whether the node stops, and has ended its last period.
-    pub(crate) is_closed: bool,
-    pub(crate) process: ProcessReport,
 }
 
 impl Sample {
@@ -49,12 +48,13 @@ impl Sample {
 }
 
 impl Charts {
-    pub(crate) fn add(&mut self, node: NodeId, sample: Sample, now_ms: u64) {
+    fn add(&mut self, node: NodeId, sample: Sample, now_ms: u64) {
         if self.nodes.len() >= CHARTED_NODES_MAX && !self.nodes.contains_key(&node) {
             let last_time = |samples: &VecDeque<Sample>| samples.back().map(|sample| sample.time_ms);
             let oldest = self.nodes.iter().min_by_key(|(_, samples)| last_time(samples)).map(|(id, _)| id.clone());
             self.nodes.retain(|id, _| Some(id) != oldest.as_ref());
         }
+
         let samples = self.nodes.entry(node).or_default();
         // The clock of the node may have been set back.
         while samples.pop_back_if(|last| last.time_ms >= sample.time_ms).is_some() {}
@@ -63,10 +63,11 @@ impl Charts {
             samples.pop_front();
         }
         samples.push_back(sample);
+        debug_assert!(samples.len() <= CHART_SAMPLES_MAX && self.nodes.len() <= CHARTED_NODES_MAX);
     }
 
     /// Returns the samples of one node or of the cluster that end after `after_ms`.
-    pub(crate) fn samples(&self, node: Option<&NodeId>, after_ms: u64, now_ms: u64) -> Vec<Sample> {
+    fn samples(&self, node: Option<&NodeId>, after_ms: u64, now_ms: u64) -> Vec<Sample> {
         let after_ms = after_ms.max(now_ms.saturating_sub(CHART_MS));
         let mut sums = BTreeMap::new();
         for (_, samples) in self.nodes.iter().filter(|(id, _)| node.is_none_or(|node| node == *id)) {
@@ -80,16 +81,8 @@ impl Charts {
         sums.into_values().filter(is_complete).collect()
     }
 
-    pub(crate) fn nodes(&self) -> Vec<NodeId> {
-        self.nodes.keys().cloned().collect()
-    }
-
-    pub(crate) fn all(&self) -> Vec<(NodeId, Vec<Sample>)> {
-        self.nodes.iter().map(|(node, samples)| (node.clone(), samples.iter().cloned().collect())).collect()
-    }
-
     /// Adds the samples that another process has kept of a node.
-    pub(crate) fn inherit(&mut self, node: &NodeId, mut samples: Vec<Sample>, now_ms: u64) {
+    fn inherit(&mut self, node: &NodeId, mut samples: Vec<Sample>, now_ms: u64) {
         samples.extend(self.nodes.remove(node).unwrap_or_default());
         // Of two samples of one period, the later one replaces the earlier one. It may include a restart.
         samples.sort_unstable_by_key(|sample| (sample.time_ms, sample.calls, sample.handled));
@@ -99,7 +92,7 @@ impl Charts {
     }
 
     /// Adds the counts of the process before this one, if that has stopped within the same period.
-    pub(crate) fn complete(&self, me: &NodeId, sample: &mut Sample) {
+    fn complete(&self, me: &NodeId, sample: &mut Sample) {
         let Some(last) = self.nodes.get(me).and_then(VecDeque::back) else { return };
         if last.time_ms == sample.time_ms {
             let Sample { calls, failed, handled, unknown_outcomes, repeated, call_p99_us, .. } = *last;
@@ -114,10 +107,68 @@ impl Charts {
             });
         }
     }
+}
+
+/// Keeps the samples of all nodes.
+pub(crate) struct ChartWatch {
+    core: Arc<Core>,
+    charts: Mutex<Charts>,
+    process: Mutex<ProcessReport>,
+}
+
+impl ChartWatch {
+    pub(super) fn new(core: Arc<Core>) -> Self {
+        Self { core, charts: Mutex::default(), process: Mutex::default() }
+    }
+
+    /// Adds the sample of another node.
+    pub(crate) fn add(&self, node: NodeId, sample: Sample) {
+        self.charts.lock().add(node, sample, self.now_ms());
+    }
+
+    /// Adds a sample of this node, and returns it in the form that the other nodes should get.
+    pub(crate) fn add_own(&self, mut sample: Sample) -> Sample {
+        let mut charts = self.charts.lock();
+        charts.complete(self.core.id(), &mut sample);
+        charts.add(self.core.id().clone(), sample.clone(), self.now_ms());
+        sample
+    }
+
+    /// Adds the samples that another process has kept of a node.
+    pub(crate) fn inherit(&self, node: &NodeId, samples: Vec<Sample>) {
+        self.charts.lock().inherit(node, samples, self.now_ms());
+    }
+
+    /// Returns the samples of one node or of the cluster that end after `after_ms`.
+    pub(crate) fn samples(&self, node: Option<&NodeId>, after_ms: u64) -> Vec<Sample> {
+        self.charts.lock().samples(node, after_ms, self.now_ms())
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        self.charts.lock().nodes.keys().cloned().collect()
+    }
+
+    pub(crate) fn all(&self) -> Vec<(NodeId, Vec<Sample>)> {
+        let charts = self.charts.lock();
+        charts.nodes.iter().map(|(node, samples)| (node.clone(), samples.iter().cloned().collect())).collect()
+    }
 
     /// Returns the end of the first known period of this node.
-    pub(crate) fn first_ms(&self, me: &NodeId) -> Option<u64> {
-        Some(self.nodes.get(me)?.front()?.time_ms)
+    pub(crate) fn first_ms(&self) -> Option<u64> {
+        Some(self.charts.lock().nodes.get(self.core.id())?.front()?.time_ms)
+    }
+
+    /// Returns the figures of this process in the last period.
+    pub(crate) fn process(&self) -> ProcessReport {
+        self.process.lock().clone()
+    }
+
+    pub(crate) fn set_process(&self, process: ProcessReport) {
+        *self.process.lock() = process;
+    }
+
+    fn now_ms(&self) -> u64 {
+        millis(self.core.env().now())
     }
 }
 

@@ -21,7 +21,7 @@ const GAP_MS: u64 = 60_000;
 const FIRST_WORDS: &str = "Calls from ";
 
 #[derive(Default)]
-pub(crate) struct Failures {
+pub(super) struct Failures {
     /// The newest first.
     events: Vec<Event>,
     /// The series that have not ended, by the subject of their events.
@@ -43,7 +43,7 @@ fn words_of(node: &NodeId) -> String {
 }
 
 impl Failures {
-    pub(crate) fn events(&self) -> impl Iterator<Item = Event> {
+    pub(super) fn events(&self) -> impl Iterator<Item = Event> {
         self.events.iter().cloned()
     }
 
@@ -53,7 +53,7 @@ impl Failures {
     }
 
     /// Moves the events about failing calls out of a list, and keeps them.
-    pub(crate) fn take_from(&mut self, events: &mut Vec<Event>) {
+    pub(super) fn take_from(&mut self, events: &mut Vec<Event>) {
         for event in events.extract_if(.., |event| is_about_failures(event)) {
             self.keep(event);
         }

@@ -3,16 +3,19 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 
 use super::failures::Failures;
 use crate::actor::{DeadLetter, DeadReason};
 use crate::base::{GroupId, NodeId, NodeKey, StableMap, label};
+use crate::entity::{CallCount, EntityTypes};
 use crate::ledger::millis;
 use crate::net::Member;
-use crate::node::ops::monitor::Monitoring;
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::Past;
 use crate::node::ops::monitor::view::Event;
 use crate::node::ops::report::Status;
@@ -34,11 +37,11 @@ const LOST: &str = "became unreachable";
 const BACK: &str = "is reachable again";
 
 #[derive(Default)]
-pub(crate) struct History {
+struct History {
     events: VecDeque<Event>,
     /// They have their own room, because each deploy causes many other events.
     deploys: VecDeque<Event>,
-    pub(crate) failures: Failures,
+    failures: Failures,
     /// The last known build of each node.
     builds: BTreeMap<NodeId, Arc<str>>,
     nodes: StableMap<NodeKey, Seen>,
@@ -47,22 +50,22 @@ pub(crate) struct History {
     /// The groups at the last look.
     groups: Vec<GroupId>,
     /// Only a node with a monitor subscribes, because a subscriber makes each dead letter more expensive.
-    pub(crate) subscription: Option<Receiver<DeadLetter>>,
+    subscription: Option<Receiver<DeadLetter>>,
     dead_letters: VecDeque<Event>,
 }
 
 /// A node of the cluster, as it was seen last.
 #[derive(Clone)]
-pub(crate) struct Seen {
+struct Seen {
     id: NodeId,
     /// Whether it has joined while this node was ready.
     has_joined: bool,
-    pub(crate) member: Option<Member>,
-    pub(crate) unreachable_since_ms: Option<u64>,
+    member: Option<Member>,
+    unreachable_since_ms: Option<u64>,
 }
 
 /// Returns the events of a report, the newest first. The `lasting` ones all stay.
-pub(crate) fn newest_events(mut events: Vec<Event>, lasting: Vec<Event>) -> Vec<Event> {
+fn newest_events(mut events: Vec<Event>, lasting: Vec<Event>) -> Vec<Event> {
     events.sort_by_key(|event| Reverse(event.time_ms));
     events.truncate(EVENTS_MAX.saturating_sub(lasting.len()));
     events.extend(lasting);
@@ -85,24 +88,24 @@ fn merge(own: &mut VecDeque<Event>, others: &[Event], count_max: usize) {
 }
 
 impl History {
-    pub(crate) fn deploys(&self) -> Vec<Event> {
+    fn deploys(&self) -> Vec<Event> {
         self.deploys.iter().cloned().collect()
     }
 
-    pub(crate) fn past(&self) -> Past {
+    fn past(&self) -> Past {
         let events = self.events().chain(self.failures.events()).collect();
         Past { events, deploys: self.deploys(), builds: self.builds.clone() }
     }
 
     /// Returns the past for the next process of this node. Other nodes get the dead letters only while this one runs.
-    pub(crate) fn last_past(&mut self) -> Past {
+    fn last_past(&mut self) -> Past {
         self.failures.end_until(u64::MAX);
         let mut events = newest_events(self.events().collect(), self.dead_letters());
         events.extend(self.failures.events());
         Past { events, ..self.past() }
     }
 
-    pub(crate) fn inherit_events(&mut self, past: &Past) {
+    fn inherit_events(&mut self, past: &Past) {
         let mut events = past.events.clone();
         self.failures.take_from(&mut events);
         merge(&mut self.events, &events, EVENTS_MAX);
@@ -110,7 +113,7 @@ impl History {
     }
 
     /// Ends the inherited outages of nodes that are reachable. Their source may not have seen the return of this node yet.
-    pub(crate) fn end_outages(&mut self, now: u64) {
+    fn end_outages(&mut self, now: u64) {
         let reachable = self.nodes.values().filter(|seen| seen.unreachable_since_ms.is_none());
         for id in reachable.map(|seen| seen.id.clone()).collect::<Vec<_>>() {
             let lost = format!("{} {LOST}", label(&id));
@@ -123,7 +126,7 @@ impl History {
     }
 
     /// Compares the builds that an earlier process has seen with the present ones.
-    pub(crate) fn inherit_builds(&mut self, now: u64, builds: BTreeMap<NodeId, Arc<str>>) {
+    fn inherit_builds(&mut self, now: u64, builds: BTreeMap<NodeId, Arc<str>>) {
         for (node, before) in builds {
             if let Some(present) = self.builds.insert(node.clone(), before) {
                 self.see_build(now, &node, present);
@@ -169,21 +172,12 @@ impl History {
         self.nodes.values().any(|seen| seen.id == *node && seen.has_joined)
     }
 
-    pub(crate) fn events(&self) -> impl Iterator<Item = Event> {
+    fn events(&self) -> impl Iterator<Item = Event> {
         self.events.iter().cloned()
-    }
-
-    /// Returns the events that the other nodes cannot see themselves.
-    pub(crate) fn own_events(&self, me: &NodeId) -> Vec<Event> {
-        self.dead_letters.iter().cloned().chain(self.failures.events_of(me)).collect()
     }
 
     fn dead_letters(&self) -> Vec<Event> {
         self.dead_letters.iter().cloned().collect()
-    }
-
-    pub(crate) fn node(&self, key: NodeKey) -> Option<&Seen> {
-        self.nodes.get(&key)
     }
 
     fn add(&mut self, time_ms: u64, status: Status, text: String) {
@@ -272,9 +266,20 @@ impl History {
     }
 }
 
-impl Monitoring {
+/// Keeps the events of the cluster, as this node sees them.
+pub(crate) struct HistoryWatch {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    history: Mutex<History>,
+}
+
+impl HistoryWatch {
+    pub(super) fn new(core: Arc<Core>, entity_types: EntityTypes) -> Self {
+        Self { core, entity_types, history: Mutex::default() }
+    }
+
     /// Records the changes since the last call.
-    pub(crate) fn record_history(&self) {
+    pub(crate) fn record(&self) {
         let (Some(topology), Some(cluster)) = (self.core.topology(), self.core.links().cluster()) else { return };
         let member = |key| match key == self.core.me() {
             true => Some(cluster.me().clone()),
@@ -287,6 +292,7 @@ impl Monitoring {
         let steering = self.entity_types.steering();
         let builds = topology.nodes().iter().map(|(key, entry)| (&entry.id, steering.build_of(*key))).collect();
         let is_ready = self.core.readiness().has_been_ready(|| false);
+
         let mut history = self.history.lock();
         if !is_ready {
             // Until then, the node sees its own start and old decisions. The others have the events of that time.
@@ -298,6 +304,75 @@ impl Monitoring {
         history.see_groups(now, topology.placements().keys().copied().collect());
         history.see_leaders(now, leaders);
         history.see_dead_letters(now, self.core.id());
+    }
+
+    /// Has the dead letters of this node recorded from now on.
+    pub(crate) fn watch_dead_letters(&self) {
+        self.history.lock().subscription = Some(self.core.env().dead_letters().subscribe());
+    }
+
+    /// Takes the calls of a period that has just ended.
+    pub(super) fn see_calls(&self, length: Duration, calls: &BTreeMap<(String, &str), CallCount>) {
+        let now_ms = millis(self.core.env().now());
+        let since_ms = now_ms.saturating_sub(length.as_millis() as u64);
+        self.history.lock().failures.see(self.core.id(), since_ms, now_ms, calls);
+    }
+
+    /// Returns a node as it was when it was last reachable.
+    pub(crate) fn last_member(&self, node: NodeKey) -> Option<Member> {
+        self.history.lock().nodes.get(&node)?.member.clone()
+    }
+
+    pub(crate) fn unreachable_since_ms(&self, node: NodeKey) -> Option<u64> {
+        self.history.lock().nodes.get(&node)?.unreachable_since_ms
+    }
+
+    /// Returns the events that the other nodes cannot see themselves.
+    pub(crate) fn own_events(&self) -> Vec<Event> {
+        let history = self.history.lock();
+        history.dead_letters.iter().cloned().chain(history.failures.events_of(self.core.id())).collect()
+    }
+
+    /// Returns the events of a report, given the [own events](Self::own_events) of all nodes and the changes of operators.
+    pub(crate) fn report(&self, of_nodes: Vec<Event>, changes: Vec<Event>) -> Vec<Event> {
+        let mut history = self.history.lock();
+        let mut events: Vec<_> = history.events().chain(of_nodes).collect();
+        history.failures.take_from(&mut events);
+
+        let mut lasting = history.deploys();
+        lasting.extend(history.failures.events());
+        lasting.extend(changes);
+        newest_events(events, lasting)
+    }
+
+    /// Returns the events for a node that starts.
+    pub(crate) fn past(&self) -> Past {
+        // The return of that node is an event, which it cannot see itself.
+        self.record();
+        self.history.lock().past()
+    }
+
+    /// Returns the events for the next process of this node.
+    pub(crate) fn last_past(&self) -> Past {
+        self.record();
+        self.history.lock().last_past()
+    }
+
+    /// Takes over the events that the last process of this node has saved.
+    pub(crate) fn inherit_saved(&self, saved: &Past) {
+        self.history.lock().inherit_events(saved);
+    }
+
+    /// Takes over the events of another node, and adds the changes that neither it nor the last process has seen.
+    pub(crate) fn inherit_told(&self, told: Past, saved: Past) {
+        self.record();
+        let now_ms = millis(self.core.env().now());
+
+        let mut history = self.history.lock();
+        history.inherit_events(&told);
+        history.end_outages(now_ms);
+        history.inherit_builds(now_ms, told.builds);
+        history.inherit_builds(now_ms, saved.builds);
     }
 }
 

@@ -33,7 +33,7 @@ pub(super) fn count_calls(system: &str, (entity_type, message): &(String, &'stat
     }
 }
 
-/// The figures behind the metrics of a node's [faults](super::faults).
+/// The figures behind the metrics of a node's faults.
 pub(crate) struct FaultFigures {
     pub(crate) types: usize,
     pub(crate) singletons: usize,

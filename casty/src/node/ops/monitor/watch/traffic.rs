@@ -1,15 +1,17 @@
 //! The calls of the last minute on one node: how many have failed, how long they took, and which entities got them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::history::HistoryWatch;
 use super::meters::{count_calls, name_message};
 use crate::base::{EntityId, label};
-use crate::entity::CallCount;
-use crate::ledger::millis;
-use crate::node::ops::monitor::Monitoring;
+use crate::entity::{CallCount, EntityTypes};
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::Ranks;
 use crate::node::ops::monitor::protocol::vitals::NodeCalls;
 
@@ -33,7 +35,7 @@ const LOG_PERIOD: Duration = Duration::from_secs(30);
 
 /// The periods of the last minute, the newest first.
 #[derive(Default)]
-pub(crate) struct Traffic {
+struct Traffic {
     periods: VecDeque<Period>,
     logged_at: Option<Instant>,
     /// The tags of the entity types whose messages the metrics name.
@@ -47,19 +49,31 @@ struct Period {
     ranks: Ranks,
 }
 
-impl Traffic {
+/// Keeps the calls of the last minute.
+pub(crate) struct TrafficWatch {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    traffic: Mutex<Traffic>,
+}
+
+impl TrafficWatch {
+    pub(super) fn new(core: Arc<Core>, entity_types: EntityTypes) -> Self {
+        Self { core, entity_types, traffic: Mutex::default() }
+    }
+
     /// Returns the time that the periods cover, in milliseconds.
     pub(crate) fn span_ms(&self) -> u64 {
-        self.periods.iter().map(|period| period.length.as_millis() as u64).sum()
+        self.traffic.lock().periods.iter().map(|period| period.length.as_millis() as u64).sum()
     }
 
     pub(crate) fn ranks(&self) -> Ranks {
-        Ranks::merged(self.periods.iter().map(|period| &period.ranks))
+        Ranks::merged(self.traffic.lock().periods.iter().map(|period| &period.ranks))
     }
 
     pub(crate) fn calls(&self) -> Vec<NodeCalls> {
+        let traffic = self.traffic.lock();
         let mut sums = BTreeMap::<_, NodeCalls>::new();
-        for (age, period) in self.periods.iter().enumerate() {
+        for (age, period) in traffic.periods.iter().enumerate() {
             for (key, count) in &period.calls {
                 let sum = sums.entry(key).or_default();
                 sum.count.add(count);
@@ -69,6 +83,7 @@ impl Traffic {
                 }
             }
         }
+
         let named = |((entity_type, message), sum): (&(String, &str), NodeCalls)| NodeCalls {
             entity_type: entity_type.clone(),
             message: (*message).to_owned(),
@@ -79,11 +94,9 @@ impl Traffic {
         calls.truncate(REPORTED_CALLS_MAX);
         calls
     }
-}
 
-impl Monitoring {
     /// Ends a period of this length. Returns the sum of its calls.
-    pub(crate) fn end_period(&self, length: Duration) -> CallCount {
+    pub(crate) fn end_period(&self, length: Duration, history: &HistoryWatch) -> CallCount {
         self.name_messages();
         let taken = self.core.router().take_calls();
         let mut calls = BTreeMap::<_, CallCount>::new();
@@ -95,9 +108,8 @@ impl Monitoring {
                 calls.entry(names).or_default().add(&count);
             }
         }
-        let now_ms = millis(self.core.env().now());
-        let since_ms = now_ms.saturating_sub(length.as_millis() as u64);
-        self.history.lock().failures.see(self.core.id(), since_ms, now_ms, &calls);
+        history.see_calls(length, &calls);
+
         let loads = self.entity_types.all_meters().into_iter().map(|meters| meters.take_load());
         let mut parts: Vec<_> = loads
             .map(|load| Ranks {
@@ -112,6 +124,7 @@ impl Monitoring {
         if let Some(((entity_type, id), failed)) = ranks.failed.first() {
             self.log_overload(*entity_type, id, *failed);
         }
+
         let mut traffic = self.traffic.lock();
         traffic.periods.truncate(PERIODS - 1);
         traffic.periods.push_front(Period { length, calls, ranks });

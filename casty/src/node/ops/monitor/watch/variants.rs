@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::versions::Counted;
 use crate::base::line;
 use crate::entity::table::{SharedState, VariantUsers};
+use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
-use crate::node::ops::monitor::Monitoring;
 use crate::node::ops::monitor::protocol::vitals::NodeVariants;
 use crate::state::Variants;
 
@@ -32,17 +32,25 @@ struct Count {
 /// A leadership, the version of this program, and the newest version that has added variants.
 type Key = (Counted, u32, u32);
 
-/// The counts of the present leaderships.
-#[derive(Default)]
-pub(crate) struct VariantCounts(Mutex<BTreeMap<Key, Arc<Mutex<Count>>>>);
+/// Keeps the counts of the present leaderships.
+pub(crate) struct VariantWatch {
+    core: Arc<Core>,
+    replicas: Arc<Replicas>,
+    counts: Mutex<BTreeMap<Key, Arc<Mutex<Count>>>>,
+}
 
-impl Monitoring {
+impl VariantWatch {
+    pub(super) fn new(core: Arc<Core>, replicas: Arc<Replicas>) -> Self {
+        Self { core, replicas, counts: Mutex::default() }
+    }
+
     /// Returns the finished counts, and begins those that are missing.
-    pub(crate) fn variant_users(&self) -> NodeVariants {
-        let types = &self.entity_types;
+    pub(crate) fn users(&self) -> NodeVariants {
+        let types = self.replicas.entity_types();
         let mut all = NodeVariants::new();
-        let mut known = self.variant_counts.0.lock();
+        let mut known = self.counts.lock();
         let mut earlier = std::mem::take(&mut *known);
+
         for of in types.with_versions() {
             let Some((lowest, _)) = types.programs().versions(of.tag) else { continue };
             let Some(variants) = types.variants_after(of.tag, lowest) else { continue };
@@ -55,6 +63,7 @@ impl Monitoring {
                     all.insert((group.id(), of.tag), types.newer_rows().variant_users(group.id(), of.tag));
                     continue;
                 }
+
                 let counted = Counted { group: group.id(), term: leader.term, end: table.end(), entity_type: of.tag };
                 let key = (counted, own, newest);
                 let now = Instant::now();

@@ -7,14 +7,11 @@ use parking_lot::Mutex;
 
 use crate::base::{CollectTree, GroupId, line, stable_hash};
 use crate::codec::{encode, tag};
-use crate::entity::Versions;
 use crate::entity::table::{SharedState, VersionCounts};
-use crate::node::ops::monitor::Monitoring;
+use crate::entity::{EntityTypes, Versions};
+use crate::node::cluster::replicas::Replicas;
+use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::vitals::ProgramState;
-
-/// The counts of the present leaderships. No entity gets a version that its leader does not have, so one count serves a whole leadership.
-#[derive(Default)]
-pub(crate) struct Counts(Mutex<BTreeMap<Counted, Arc<OnceLock<VersionCounts>>>>);
 
 /// The entities of one type, in one leadership of a group.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +23,20 @@ pub(super) struct Counted {
     pub(crate) entity_type: u32,
 }
 
-impl Monitoring {
+/// Counts the entities of each version in the groups that this node leads.
+pub(crate) struct VersionWatch {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    replicas: Arc<Replicas>,
+    /// No entity gets a version that its leader does not have, so one count serves a whole leadership.
+    counts: Mutex<BTreeMap<Counted, Arc<OnceLock<VersionCounts>>>>,
+}
+
+impl VersionWatch {
+    pub(super) fn new(core: Arc<Core>, entity_types: EntityTypes, replicas: Arc<Replicas>) -> Self {
+        Self { core, entity_types, replicas, counts: Mutex::default() }
+    }
+
     /// Returns the state of this node's program, and begins the counts that are missing.
     pub(crate) fn program(&self) -> ProgramState {
         let outline = self.entity_types.outline();
@@ -39,19 +49,13 @@ impl Monitoring {
         }
     }
 
-    /// Begins the counts of new leaderships, so that the next report has them.
-    pub(crate) fn begin_counts(&self) {
-        if self.has_monitor() {
-            self.counts();
-            self.variant_users();
-        }
-    }
-
-    fn counts(&self) -> BTreeMap<(GroupId, u32), VersionCounts> {
+    /// Returns the finished counts, and begins those that are missing.
+    pub(super) fn counts(&self) -> BTreeMap<(GroupId, u32), VersionCounts> {
         let mut types = self.entity_types.with_versions();
         types.retain(|versions| self.needs_count(versions));
+
         let mut counts = BTreeMap::new();
-        let mut known = self.counts.0.lock();
+        let mut known = self.counts.lock();
         // A count ends when its entry is dropped.
         let mut earlier = std::mem::take(&mut *known);
         for group in self.core.host().groups() {
@@ -83,6 +87,7 @@ impl Monitoring {
         let wanted = Arc::downgrade(&result);
         let table = table.clone();
         let core = self.core.clone();
+
         self.core.tasks().spawn(async move {
             let mut counts = VersionCounts::new();
             let mut next = Some(Vec::new());

@@ -30,8 +30,42 @@ pub struct Remains {
 }
 
 impl Repairs {
-    pub(crate) fn subject(&self, entity_type: &str, id: &str, texts: &[&str]) -> Result<Subject, MonitorError> {
-        let declaration = self.monitoring.inspector(entity_type)?.declaration;
+    pub(crate) async fn erase(
+        &self,
+        entity_type: &str,
+        id: &str,
+        texts: &[&str],
+    ) -> Result<Vec<Remains>, MonitorError> {
+        let subject = self.subject(entity_type, id, texts)?;
+        // A repetition deletes nothing, so it does not bring the id back into a compacted log.
+        match self.delete(entity_type, id).await {
+            Ok(()) | Err(MonitorError::NotFound(_)) => {}
+            Err(error) => return Err(error),
+        }
+        self.forget_in_audit(entity_type, id).await?;
+
+        let remains = self.search(&subject, texts).await?;
+        let is_own = |it: &Remains| it.entity_type == entity_type && it.id.as_ref() == Some(&subject.id);
+        if !remains.iter().any(|it| is_own(it) && it.kind == RemainsKind::State) {
+            return Ok(remains);
+        }
+
+        // An entity without state can have a row too, and an undo can create its entity again.
+        self.delete_rows(entity_type, id).await?;
+        self.search(&subject, texts).await
+    }
+
+    pub(crate) async fn remains(
+        &self,
+        entity_type: &str,
+        id: &str,
+        texts: &[&str],
+    ) -> Result<Vec<Remains>, MonitorError> {
+        self.search(&self.subject(entity_type, id, texts)?, texts).await
+    }
+
+    fn subject(&self, entity_type: &str, id: &str, texts: &[&str]) -> Result<Subject, MonitorError> {
+        let declaration = self.monitoring.inspectors.of(entity_type)?.declaration;
         let refuse = |why: &str| Err(MonitorError::Refused(format!("cannot search `{}`: {why}", label(&entity_type))));
         if declaration.store.is_some() {
             return refuse("its entities are in a database; use `casty delete` and the tools of that database");
@@ -53,7 +87,7 @@ impl Repairs {
         })
     }
 
-    pub(crate) async fn remains(&self, subject: &Subject, texts: &[&str]) -> Result<Vec<Remains>, MonitorError> {
+    async fn search(&self, subject: &Subject, texts: &[&str]) -> Result<Vec<Remains>, MonitorError> {
         let mut hits = self.erasure.search(subject).await?;
         // Each group is read at another moment, so a post may have carried data into a group that was read before.
         if hits.0.is_empty() {
@@ -62,9 +96,10 @@ impl Repairs {
         for (entity_type, id) in self.search_audit(texts).await? {
             hits.add(subject, (RemainsKind::Audit, tag(&entity_type), Some(id)), 1, None);
         }
+
         let mut remains = Vec::new();
         for ((kind, tag, id), (rows, until_ms)) in hits.0 {
-            let entity_type = self.monitoring.entity_types().name(tag).unwrap_or_else(|| tag.to_string());
+            let entity_type = self.monitoring.own.entity_types().name(tag).unwrap_or_else(|| tag.to_string());
             remains.push(Remains { kind, entity_type, id, rows, until_ms });
         }
         Ok(remains)

@@ -13,28 +13,16 @@ use crate::actor::Env;
 use crate::base::{BoxError, EntityId, Level, label, line};
 use crate::codec::{stack, tag};
 use crate::entity::EntityTypes;
-use crate::node::ops::handle::Monitor;
 use crate::node::ops::lines::error::EntityError;
 use crate::node::ops::lines::write::Unwritten;
 use crate::node::ops::lines::{JsonLines, UNKNOWN_EXCEPTION};
+use crate::node::ops::repairs::Repairs;
 use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::offline::inspection::tables_of_backup;
 use crate::state::Restoring;
 
 /// The most entities that a summary names, of each kind.
 const NAMED_ENTITIES_MAX: usize = 10;
-
-/// An export of one entity type. [`Monitor::export`] returns it.
-#[derive(Debug)]
-#[must_use = "nothing is exported until `write_to` is called"]
-pub struct Export {
-    monitor: Monitor,
-    lines: JsonLines,
-    only: Option<Vec<EntityId>>,
-    /// The entity whose absence is an error.
-    needed: Option<EntityId>,
-    backup: Option<PathBuf>,
-}
 
 /// The result of one or several exports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -55,49 +43,33 @@ pub struct ExportSummary {
     pub changed_entities: Vec<String>,
 }
 
-impl Export {
-    pub(crate) fn new(monitor: Monitor, lines: JsonLines) -> Self {
-        Self { monitor, lines, only: None, needed: None, backup: None }
-    }
+/// The entities of one export, and their source.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    pub(crate) lines: JsonLines,
+    pub(crate) only: Option<Vec<EntityId>>,
+    /// The entity whose absence is an error.
+    pub(crate) needed: Option<EntityId>,
+    pub(crate) backup: Option<PathBuf>,
+}
 
-    /// Exports only the entity with this id.
-    pub fn id(mut self, id: impl Into<EntityId>) -> Self {
-        let id = id.into();
-        self.needed = Some(id.clone());
-        self.only = Some(vec![id]);
-        self
-    }
-
-    /// Exports only those of these entities that have a state.
-    pub fn ids(mut self, mut ids: Vec<EntityId>) -> Self {
-        ids.sort_unstable();
-        ids.dedup();
-        self.needed = None;
-        self.only = Some(ids);
-        self
-    }
-
-    /// Reads the entities from the [backup of the cluster](crate::cluster::Node::backup_cluster) in this folder.
-    pub fn of_backup(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.backup = Some(folder.into());
-        self
-    }
-
-    /// Writes the lines in constant memory, each with one call, and adds them to `summary`. This blocks, so call it in `spawn_blocking`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a group does not answer, the backup cannot be read, `out` fails, or the single entity has no state.
-    pub fn write_to(mut self, out: &mut dyn Write, summary: &mut ExportSummary) -> Result<(), MonitorError> {
-        let repairs = self.monitor.repairs()?;
+impl Selection {
+    /// Writes the lines. This blocks.
+    pub(crate) fn write_to(
+        mut self,
+        repairs: Arc<Repairs>,
+        out: &mut dyn Write,
+        summary: &mut ExportSummary,
+    ) -> Result<(), MonitorError> {
         self.lines.has_checks = repairs.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
         if self.lines.has_unknown_exception {
             return Err(MonitorError::Refused(failed(&UNKNOWN_EXCEPTION)));
         }
+
         let env = repairs.core.env().clone();
-        let types = repairs.monitoring.entity_types().clone();
+        let types = repairs.monitoring.own.entity_types().clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {
             let tables = tables_of_backup(folder, &self.lines.entity_type, self.lines.actor);
             let tables = tables.map_err(|error| MonitorError::Refused(failed(&error)))?;
@@ -106,6 +78,7 @@ impl Export {
             let runtime = Handle::try_current().map_err(|error| MonitorError::Refused(failed(&error)))?;
             Box::new(Live::new(runtime, repairs.inspector_for(&self.lines)?, self.only.clone()))
         };
+
         // A long export must not keep its node alive.
         drop(repairs);
         stack::on_large(|| self.write_all(&mut *source, &env, &types, out, summary))

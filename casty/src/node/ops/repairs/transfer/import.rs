@@ -383,7 +383,7 @@ impl Repairs {
         if report.error.is_some() {
             return Ok(report);
         }
-        let entity_types = self.monitoring.entity_types().clone();
+        let entity_types = self.monitoring.own.entity_types().clone();
         let level = self.core.level();
         let import = &Import {
             types,
@@ -432,7 +432,7 @@ impl Repairs {
 
     pub(crate) async fn delete(&self, entity_type: &str, id: &str) -> Result<(), MonitorError> {
         self.check_level()?;
-        let inspector = self.monitoring.inspector(entity_type)?.urgent();
+        let inspector = self.monitoring.inspectors.of(entity_type)?.urgent();
         let entity = format!("`{}/{}`", label(&entity_type), label(&id));
         let id = EntityId::from(id);
         if inspector.committed(&id).await.map_err(unread)?.is_none() {
@@ -443,7 +443,7 @@ impl Repairs {
 
     /// Deletes an entity, also one without state.
     pub(crate) async fn delete_rows(&self, entity_type: &str, id: &str) -> Result<(), MonitorError> {
-        let inspector = self.monitoring.inspector(entity_type)?.urgent();
+        let inspector = self.monitoring.inspectors.of(entity_type)?.urgent();
         let entity = format!("`{}/{}`", label(&entity_type), label(&id));
         put(&inspector, &id.into(), &Put::Delete).await.map(drop).map_err(|failure| {
             let error = if may_be_applied(&failure) { MonitorError::Unknown } else { MonitorError::Unavailable };

@@ -14,7 +14,7 @@ use crate::node::ops::report::MonitorError;
 impl Repairs {
     /// Returns the inspector of a type, if the cluster runs it with the actor of `lines`.
     fn inspector_for(&self, lines: &JsonLines) -> Result<Inspector, MonitorError> {
-        let inspector = self.monitoring.inspector(&lines.entity_type)?;
+        let inspector = self.monitoring.inspectors.of(&lines.entity_type)?;
         if inspector.declaration.actor != lines.actor {
             let name = label(&lines.entity_type);
             return Err(MonitorError::Refused(format!("cannot use `{name}`: its entities have another actor")));

@@ -1,7 +1,7 @@
 //! Backs up all groups as they were at one moment.
 //!
 //! The [coordinator] lets the [leaders](leader) of all groups stop their proposals and freeze their states. It lets them continue when all
-//! of them have stopped. Then it reads the frozen states into one file, and writes the [manifest].
+//! of them have stopped. Then it reads the frozen states into one file, and writes the manifest.
 //!
 //! The [archive](super::archive) asks the leaders in the same kind of [round].
 
