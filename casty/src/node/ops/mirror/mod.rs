@@ -25,7 +25,7 @@ use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 pub use self::error::MirrorError;
-use self::feeder::{Feeder, Led, Request};
+use self::feeder::{Feeder, LedGroup, Request};
 pub use self::handle::{Mirror, RefusedRow};
 use self::program::Program;
 pub use self::start::StartMirror;
@@ -56,14 +56,14 @@ pub(crate) struct Mirroring {
 /// A running feeder, as the rest of its node sees it.
 #[derive(Clone)]
 struct Feed {
-    led: Led,
+    led: LedGroup,
     program: Option<Arc<Program>>,
     requests: mpsc::Sender<Request>,
     progress: Arc<Mutex<Progress>>,
 }
 
 impl Feed {
-    fn runs(&self, led: &Led, program: Option<&Arc<Program>>) -> bool {
+    fn runs(&self, led: &LedGroup, program: Option<&Arc<Program>>) -> bool {
         self.led.is(led) && self.program.as_ref().map(Arc::as_ptr) == program.map(Arc::as_ptr)
     }
 }
@@ -123,10 +123,10 @@ impl Mirroring {
     }
 
     /// Returns a data group if this node leads it.
-    fn led(&self, id: GroupId) -> Option<Led> {
+    fn led(&self, id: GroupId) -> Option<LedGroup> {
         let group = self.core.host().group(id)?;
         let leader = group.leadership().borrow().ours?;
-        Some(Led { group, leader, table: self.replicas.table(id)? })
+        Some(LedGroup { group, leader, table: self.replicas.table(id)? })
     }
 
     fn program(&self, name: &str) -> Option<Arc<Program>> {

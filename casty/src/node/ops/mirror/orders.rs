@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::feeder::{Led, Request};
+use super::feeder::{LedGroup, Request};
 use super::status::Obstacle;
 use super::{MirrorError, Mirroring, RefusedRow};
 use crate::base::{GroupId, Level, NodeKey, label};
@@ -158,7 +158,7 @@ impl Mirroring {
         self.program(mirror).is_some_and(|program| program.shape.fingerprint != fingerprint)
     }
 
-    async fn carry_out(&self, mirror: &str, led: &Led, order: Order) -> Option<Answer> {
+    async fn carry_out(&self, mirror: &str, led: &LedGroup, order: Order) -> Option<Answer> {
         let (reply, answer) = oneshot::channel();
         let request = match order {
             Order::CatchUp(_) if led.table.mirror(mirror).is_retired => {
@@ -184,7 +184,7 @@ impl Mirroring {
         answer.await.ok()
     }
 
-    async fn list_refused(&self, mirror: &str, led: &Led) -> Option<Vec<RefusedRow>> {
+    async fn list_refused(&self, mirror: &str, led: &LedGroup) -> Option<Vec<RefusedRow>> {
         let Some(head) = led.table.mirror(mirror).head else { return Some(Vec::new()) };
         let table = led.table.clone();
         let mut rows = Vec::new();

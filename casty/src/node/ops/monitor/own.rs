@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::protocol::vitals::{Concerns, Faults, Led, Notices, SlowLink, Troubles, Vitals};
+use super::protocol::vitals::{Concerns, Faults, LeaderView, Notices, SlowLink, Troubles, Vitals};
 use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
 use super::watch::Watches;
@@ -155,7 +155,7 @@ impl OwnFigures {
         })
     }
 
-    fn led(&self, group: &Arc<Group>) -> Option<Led> {
+    fn led(&self, group: &Arc<Group>) -> Option<LeaderView> {
         let term = group.leadership().borrow().ours?.term;
         let voters = group.voter_sets();
         let mut answering = group.answering();
@@ -169,7 +169,7 @@ impl OwnFigures {
             caught_up.insert(self.core.me());
         }
         caught_up.retain(votes);
-        Some(Led { group: group.id(), term, voters, answering, caught_up })
+        Some(LeaderView { group: group.id(), term, voters, answering, caught_up })
     }
 
     /// Returns the last entry of the meta group that this node has applied.

@@ -38,7 +38,7 @@ const DECLARATION_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// A data group under one leadership of this node.
 #[derive(Clone)]
-pub(crate) struct Led {
+pub(crate) struct LedGroup {
     pub(crate) group: Arc<Group>,
     pub(crate) leader: LeaderId,
     pub(crate) table: SharedState,
@@ -64,7 +64,7 @@ pub(super) enum Standing {
 pub(super) struct Link {
     pub(super) mirroring: Arc<Mirroring>,
     pub(super) name: String,
-    pub(super) led: Led,
+    pub(super) led: LedGroup,
     /// The revision of the head on which all of the feeder's memory depends.
     pub(super) revision: u64,
     /// The sink has all changes before this time.
@@ -76,7 +76,7 @@ pub(super) struct Link {
     has_waited_in_vain: bool,
 }
 
-impl Led {
+impl LedGroup {
     pub(crate) fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.group, &other.group) && self.leader == other.leader
     }
@@ -99,7 +99,7 @@ impl From<io::Error> for Setback {
 }
 
 impl Link {
-    pub(super) fn new(mirroring: Arc<Mirroring>, name: String, led: Led) -> Self {
+    pub(super) fn new(mirroring: Arc<Mirroring>, name: String, led: LedGroup) -> Self {
         let view = led.table.mirror(&name);
         let now = mirroring.now_ms();
         let since_ms = view.head.and_then(|head| head.behind_since_ms).map_or(now, |since| since.min(now));

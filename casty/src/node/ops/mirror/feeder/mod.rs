@@ -14,7 +14,7 @@ use rand::RngExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
-pub(super) use self::link::Led;
+pub(super) use self::link::LedGroup;
 use self::link::{Link, Setback, Standing};
 use self::rounds::{Kind, Round, Rounds};
 use super::orders::Answer;

@@ -80,7 +80,7 @@ mod tests {
     use crate::base::{GroupId, NodeKey};
     use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
     use crate::node::cluster::meta::Topology;
-    use crate::node::ops::monitor::protocol::vitals::{Concerns, Led, NodeCalls, Vitals};
+    use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, NodeCalls, Vitals};
     use crate::node::ops::monitor::view::Disk;
     use crate::node::ops::report::Finding;
     use crate::storage::DiskTrouble;
@@ -96,7 +96,7 @@ mod tests {
     }
 
     /// Returns the survey in which the first reachable replica of each group with a majority leads it.
-    fn survey<'a>(topology: &'a Topology, up: &str, older: &str, edit: impl Fn(&mut Led)) -> Survey<'a> {
+    fn survey<'a>(topology: &'a Topology, up: &str, older: &str, edit: impl Fn(&mut LeaderView)) -> Survey<'a> {
         let (reachable, older): (BTreeSet<_>, BTreeSet<_>) =
             (up.chars().map(key).collect(), older.chars().map(key).collect());
         let mut vitals: BTreeMap<_, _> = reachable.difference(&older).map(|node| (*node, Vitals::default())).collect();
@@ -109,7 +109,7 @@ mod tests {
             else {
                 continue;
             };
-            let mut led = Led { group, term: 1, caught_up: voters.clone(), voters: vec![voters], answering };
+            let mut led = LeaderView { group, term: 1, caught_up: voters.clone(), voters: vec![voters], answering };
             edit(&mut led);
             leaders.insert(group, leader);
             vitals.get_mut(&leader).into_iter().for_each(|vitals| vitals.led.push(led.clone()));
@@ -199,7 +199,8 @@ mod tests {
     fn a_replica_that_lags_or_is_silent_does_not_count() {
         let topology = topology();
         let [first, second, third] = replicas(&topology);
-        let edits: [fn(&mut Led) -> &mut BTreeSet<NodeKey>; 2] = [|led| &mut led.caught_up, |led| &mut led.answering];
+        let edits: [fn(&mut LeaderView) -> &mut BTreeSet<NodeKey>; 2] =
+            [|led| &mut led.caught_up, |led| &mut led.answering];
         for edit in edits {
             let survey =
                 survey(&topology, "abcde", "", |led| _ = led.group == GroupId(1) && edit(led).remove(&key(third)));

@@ -9,7 +9,7 @@ use crate::entity::allocation::Placement;
 use crate::entity::controls::Work;
 use crate::net::Role;
 use crate::node::cluster::meta::{Stay, Topology};
-use crate::node::ops::monitor::protocol::vitals::{Concerns, Led, Vitals};
+use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, Vitals};
 use crate::node::ops::monitor::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
 use crate::node::ops::report::Finding;
 use crate::node::ops::report::words::{argument, form, list};
@@ -358,7 +358,7 @@ impl<'a> Survey<'a> {
 
     /// Returns why the cluster cannot remove a node that does not take part in that.
     pub(crate) fn obstacle_to_removal(&self, node: NodeKey) -> Option<String> {
-        let is_heard = |led: &Led| led.answering.contains(&node);
+        let is_heard = |led: &LeaderView| led.answering.contains(&node);
         if self.reachable.contains(&node) || self.vitals.values().any(|vitals| vitals.led.iter().any(is_heard)) {
             return Some("it answers; use `casty leave`, or stop it first".to_owned());
         }

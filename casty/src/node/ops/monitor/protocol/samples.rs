@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::vitals::{Concerns, Led, NodeCalls, Notices, ProgramState, SlowLink, Troubles, Vitals};
+use super::vitals::{Concerns, LeaderView, NodeCalls, Notices, ProgramState, SlowLink, Troubles, Vitals};
 use super::{Answer, Past, Query, Question, Ranks};
 use crate::base::{GroupId, NodeKey};
 use crate::entity::retention::Loss;
@@ -23,7 +23,7 @@ pub(crate) fn samples() -> Vec<Query> {
     let vitals = Vitals {
         details,
         is_full: true,
-        led: vec![Led {
+        led: vec![LeaderView {
             group: GroupId(3),
             term: 4,
             voters: vec![nodes.clone()],

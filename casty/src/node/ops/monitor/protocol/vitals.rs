@@ -13,7 +13,7 @@ use crate::entity::{Build, CallCount, LeftOut};
 use crate::net::{CertificateState, WrongSecrets};
 use crate::node::ops::mirror::status::NodeMirrors;
 use crate::node::ops::monitor::view::{Event, HandlerReport, NodeDetails, ProcessReport, TypeReport};
-use crate::node::ops::restore::archive::status;
+use crate::node::ops::restore::archive::status::ArchiverState;
 use crate::node::ops::restore::backup::BackupReport;
 use crate::node::ops::restore::backup::news::BackupFailure;
 use crate::storage::DiskTrouble;
@@ -26,7 +26,7 @@ pub(crate) struct Vitals {
     pub(crate) is_full: bool,
     /// Whether handlers have held all threads for too long.
     pub(crate) is_blocked: bool,
-    pub(crate) led: Vec<Led>,
+    pub(crate) led: Vec<LeaderView>,
     pub(crate) types: Vec<TypeReport>,
     pub(crate) handlers: Vec<HandlerReport>,
     /// It also has the events about the failing calls of the node.
@@ -50,7 +50,7 @@ impl Vitals {
 
 /// A group, as its leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Led {
+pub(crate) struct LeaderView {
     pub(crate) group: GroupId,
     pub(crate) term: u64,
     /// One set, or two while the voters change.
@@ -61,7 +61,7 @@ pub(crate) struct Led {
     pub(crate) caught_up: BTreeSet<NodeKey>,
 }
 
-impl Led {
+impl LeaderView {
     /// Returns whether a majority still answers. Otherwise the others may have elected another leader, or are about to.
     pub(crate) fn is_followed(&self) -> bool {
         self.voters.iter().all(|set| 2 * set.intersection(&self.answering).count() > set.len())
@@ -130,7 +130,7 @@ pub(crate) struct Troubles {
     pub(crate) unreached: BTreeSet<NodeKey>,
     /// Whether it has just started.
     pub(crate) is_linking: bool,
-    pub(crate) archive: status::Troubles,
+    pub(crate) archive: ArchiverState,
     pub(crate) mirrors: NodeMirrors,
     /// The entities whose handlers have panicked in the last minute.
     pub(crate) panicked: Vec<Ranked>,

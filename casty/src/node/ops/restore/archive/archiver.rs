@@ -19,7 +19,7 @@ use super::cut::{Cutter, Moment};
 use super::fault::Fault;
 use super::orders::{ARCHIVE_ORDERS_MAX, Order, Reply, Waiting};
 use super::review::Review;
-use super::status::{Job, Troubles};
+use super::status::{ArchiverState, Job};
 use super::upload::Writer;
 use crate::base::{Backoff, GroupId, Level, ThreadRng, line, spawn_boxed};
 use crate::node::cluster::meta::archive::{Base, Change, GapCause, Progress, Reach};
@@ -108,7 +108,7 @@ impl Archiving {
                 _ = leadership.wait_for(|now| now.ours != Some(leader)) => {}
                 () = work => {}
             }
-            *self.troubles.lock() = Troubles::default();
+            *self.troubles.lock() = ArchiverState::default();
         }
     }
 

@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 pub use self::handle::{ClusterArchive, UnpackedPoint};
 use self::orders::{Order, Reply};
-use self::status::Troubles;
+use self::status::ArchiverState;
 use super::backup::Backups;
 use super::offline::archive::Scratch;
 use crate::base::Level;
@@ -60,7 +60,7 @@ pub(crate) struct Archiving {
     progressed: Mutex<Instant>,
     /// The queue of the archiver, if this node is or was one.
     orders: Mutex<Option<mpsc::Sender<(Order, Reply)>>>,
-    troubles: Mutex<Troubles>,
+    troubles: Mutex<ArchiverState>,
     /// Whether the archiver is in a cut, or rests after a failed one. An order that times out names this cause.
     awaits_leaders: AtomicBool,
     data_dir: Option<PathBuf>,

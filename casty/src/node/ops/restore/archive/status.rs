@@ -56,13 +56,13 @@ pub(super) enum Job {
 
 /// The facts about the archive that only one node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Troubles {
+pub(crate) struct ArchiverState {
     pub(crate) has_setting: bool,
     /// Why each [`Job`] fails, if the node is the archiver.
     failures: [Option<String>; 3],
 }
 
-impl Troubles {
+impl ArchiverState {
     pub(crate) fn cause(&self) -> Option<&str> {
         self.failures.iter().find_map(Option::as_deref)
     }
@@ -84,8 +84,8 @@ impl fmt::Display for GapCause {
 }
 
 impl Archiving {
-    pub(crate) fn troubles(&self) -> Troubles {
-        Troubles { has_setting: self.settings.is_some(), ..self.troubles.lock().clone() }
+    pub(crate) fn troubles(&self) -> ArchiverState {
+        ArchiverState { has_setting: self.settings.is_some(), ..self.troubles.lock().clone() }
     }
 
     pub(super) fn note_failure(&self, job: Job, error: &dyn fmt::Display) {
@@ -131,7 +131,7 @@ impl Archiving {
     }
 
     /// Returns the findings. `troubles` are those that the archiver has reported.
-    pub(crate) fn findings(&self, troubles: Option<&Troubles>) -> Vec<Finding> {
+    pub(crate) fn findings(&self, troubles: Option<&ArchiverState>) -> Vec<Finding> {
         let state = self.state();
         let own = self.settings.as_ref().map(|settings| settings.every.as_millis() as u64);
         let Some(every_ms) = state.as_ref().map(|state| state.progress.last.every_ms.into()).or(own) else {
@@ -143,8 +143,8 @@ impl Archiving {
         }
         let mut findings = Vec::new();
         let age_ms = self.age_ms(state.as_deref());
-        let cause = troubles.and_then(Troubles::cause);
-        let undeleted = troubles.and_then(Troubles::undeleted);
+        let cause = troubles.and_then(ArchiverState::cause);
+        let undeleted = troubles.and_then(ArchiverState::undeleted);
         let said = cause.map(|cause| format!("Its last error: {}.", line(&cause)));
         if age_ms >= LATE_MS.max(every_ms.saturating_mul(LATE_INTERVALS)) {
             let text = format!("The archive cannot restore the last {}.", span(age_ms / 1_000));
