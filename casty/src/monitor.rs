@@ -37,5 +37,5 @@ pub use crate::node::ops::monitor::view::{
 pub use crate::node::ops::repairs::erasure::remains::Remains;
 #[cfg(feature = "export")]
 pub use crate::node::ops::repairs::transfer::export::ExportSummary;
-pub use crate::node::ops::report::{Finding, MonitorError, Status};
+pub use crate::node::ops::report::{Finding, FindingKind, MonitorError, Status};
 pub use crate::node::ops::restore::backup::BackupReport;

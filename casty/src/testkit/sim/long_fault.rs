@@ -10,6 +10,7 @@ use super::fault::{Fault, FaultKind};
 use super::scenario::Check;
 use super::sim::Sim;
 use crate::base::Level;
+use crate::node::ops::report::FindingKind;
 
 /// The durations, in milliseconds. Each is longer than the time after which leaders drop the sessions of a caller that is gone.
 const LASTS_MS: Range<u64> = 70_000..130_000;
@@ -56,11 +57,8 @@ impl LongFault {
                 let report = client.node().monitor().cluster().await;
                 // The machine may have got a new name, which has a number at its end.
                 let is_hung = |name: &str| name.split(['-', ' ']).nth(1) == Some(&node.to_string());
-                let is_found = report
-                    .health
-                    .findings
-                    .iter()
-                    .any(|it| it.text.ends_with("has a disk that hangs.") && is_hung(&it.text));
+                let is_found =
+                    report.health.findings.iter().any(|it| it.kind == FindingKind::DiskHangs && is_hung(&it.text));
                 let leads =
                     report.groups.iter().any(|group| group.leader.as_ref().is_some_and(|id| is_hung(id.as_str())));
                 // A node of an earlier release says nothing about its disk.

@@ -11,7 +11,7 @@ use super::{Feed, MirrorError, Mirroring};
 use crate::base::{GroupId, label, line};
 use crate::entity::table::mirrors::MIRRORS_MAX;
 use crate::node::ops::report::words::{form, span};
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 /// A mirror that is further behind, or has failed for longer, degrades the status.
 const MIRROR_LAG_MAX: Duration = Duration::from_secs(60);
@@ -239,46 +239,62 @@ impl Figures {
     pub(crate) fn findings(&self, name: &str) -> Vec<Finding> {
         let name = label(&name).to_string();
         let mut findings = Vec::new();
-        let mut add = |is_bad, text: &str, remedy: &str| {
+        let mut add = |kind, is_bad, text: &str, remedy: &str| {
             let status = if is_bad { Status::Degraded } else { Status::Ok };
-            findings.push(Finding { status, text: format!("The mirror `{name}` {text}."), remedy: remedy.to_owned() });
+            findings.push(Finding::new(kind, status, format!("The mirror `{name}` {text}."), remedy));
         };
+
         let is_long = |ms| Duration::from_millis(ms) > MIRROR_LAG_MAX;
         let behind = format!("is {} behind", span(self.lag_ms / 1_000));
         match &self.obstacle {
             Some(Obstacle::Retired) if self.is_active => add(
+                FindingKind::MirrorRetired,
                 true,
                 "is retired in only some groups",
                 &format!("Run `casty mirror retire {name}` or `casty mirror copy {name}` again."),
             ),
             // The setting has a finding of its own.
-            Some(Obstacle::Held) => add(false, "is held", &Obstacle::Held.remedy(&name)),
-            Some(Obstacle::Retired) => add(false, "is retired", &Obstacle::Retired.remedy(&name)),
+            Some(Obstacle::Held) => add(FindingKind::MirrorStopped, false, "is held", &Obstacle::Held.remedy(&name)),
+            Some(Obstacle::Retired) => {
+                add(FindingKind::MirrorRetired, false, "is retired", &Obstacle::Retired.remedy(&name))
+            }
             Some(obstacle) if obstacle.needs_operator() => {
-                add(true, &format!("has stopped: {obstacle}"), &obstacle.remedy(&name));
+                add(FindingKind::MirrorStopped, true, &format!("has stopped: {obstacle}"), &obstacle.remedy(&name));
             }
             Some(obstacle) if is_long(self.lag_ms) => {
-                add(true, &format!("{behind}: {obstacle}"), &obstacle.remedy(&name))
+                add(FindingKind::MirrorBehind, true, &format!("{behind}: {obstacle}"), &obstacle.remedy(&name))
             }
             Some(obstacle) => {
                 let is_bad = (obstacle.is_failure() || self.is_incomplete && *obstacle == Obstacle::NoProgram)
                     && is_long(self.blocked_ms);
-                add(is_bad, &format!("waits: {obstacle}"), &obstacle.remedy(&name));
+                add(FindingKind::MirrorWaiting, is_bad, &format!("waits: {obstacle}"), &obstacle.remedy(&name));
             }
             None if self.has_gap => add(
+                FindingKind::MirrorBehind,
                 is_long(self.lag_ms),
                 &format!("{behind}, and copies all rows again, because its backlog was full"),
                 "Wait. If the copy never completes, the sink is too slow: make it faster, or raise `backlog_max`.",
             ),
-            None if is_long(self.lag_ms) => add(true, &behind, "Check the load of the sink, or mirror fewer types."),
-            None if self.awaits_copy => add(false, "needs a new copy", &format!("It {COPY_BEGINS}.")),
+            None if is_long(self.lag_ms) => {
+                add(FindingKind::MirrorBehind, true, &behind, "Check the load of the sink, or mirror fewer types.")
+            }
+            None if self.awaits_copy => {
+                add(FindingKind::MirrorCopying, false, "needs a new copy", &format!("It {COPY_BEGINS}."))
+            }
             None if self.is_incomplete => {
-                add(false, "is not complete yet", &format!("Wait for its copy with `casty mirror wait {name}`."));
+                add(
+                    FindingKind::MirrorCopying,
+                    false,
+                    "is not complete yet",
+                    &format!("Wait for its copy with `casty mirror wait {name}`."),
+                );
             }
             None => {}
         }
+
         if self.refused > 0 {
             add(
+                FindingKind::MirrorRefusedRows,
                 true,
                 &format!("lacks {} refused {}", self.refused, form(self.refused as usize, "row", "rows")),
                 &format!("Run `casty mirror refused {name}`, mend the cause, and run `casty mirror wait {name}`."),

@@ -6,7 +6,6 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{GroupId, NodeId, Tally, label};
-use crate::entity::LeftOut;
 use crate::entity::controls::Pause;
 use crate::ledger::millis;
 use crate::node::ops::mirror::status::MirrorReport;
@@ -53,12 +52,6 @@ pub struct ClusterReport {
     pub events: Vec<Event>,
     /// The largest duration in each bucket of a [`Histogram`], in microseconds.
     pub bucket_bounds_us: Vec<u64>,
-    /// Not every operator may see these ids.
-    #[serde(skip)]
-    pub(crate) left_out: crate::entity::LeftOut,
-    /// The sentence that names the entities of each finding about new variants.
-    #[serde(skip)]
-    pub(crate) variant_users: BTreeMap<String, String>,
 }
 
 impl ClusterReport {
@@ -82,8 +75,6 @@ impl ClusterReport {
             stuck_is_cut: false,
             events: Vec::new(),
             bucket_bounds_us: Tally::bounds().collect(),
-            left_out: LeftOut::default(),
-            variant_users: BTreeMap::new(),
         }
     }
 
@@ -100,6 +91,17 @@ impl ClusterReport {
         }
         let found = self.nodes.iter().find(|report| report.id.as_str() == node);
         found.map(|report| report.stop.clone()).ok_or_else(|| unknown_node(node))
+    }
+
+    /// Returns a copy whose findings name the entities that are left out of indexes, or use a variant that a node lacks. A report names none
+    /// by itself, because ids can be personal data.
+    #[must_use]
+    pub fn with_ids(&self) -> Self {
+        let mut report = self.clone();
+        for finding in &mut report.health.findings {
+            finding.reveal_ids();
+        }
+        report
     }
 }
 

@@ -2,8 +2,10 @@
 
 mod error;
 mod finding;
+mod kind;
 pub(super) mod words;
 
 pub use self::error::MonitorError;
 pub(crate) use self::error::{unknown_node, unread};
 pub use self::finding::{Finding, Status};
+pub use self::kind::FindingKind;

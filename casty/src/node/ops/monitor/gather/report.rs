@@ -13,7 +13,7 @@ use crate::node::ops::monitor::health::survey::Survey;
 use crate::node::ops::monitor::inspect::audit::AuditRecord;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
 use crate::node::ops::monitor::view::{ClusterReport, HandlerReport, Health, NodeReport, NodeState, Stop, TypeReport};
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Surveyor {
     /// Returns the report of a node that has not stopped.
@@ -43,8 +43,6 @@ impl Surveyor {
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
         report.types = types(declared, &survey.vitals);
         report.calls = survey.calls();
-        report.left_out = survey.left_out();
-        report.variant_users = survey.named_variant_users();
         report.last_backup = self.copies.backups.last();
         report.archive = self.copies.archiving.report();
         report.mirrors = survey.mirrors().iter().map(|(name, figures)| figures.report(name)).collect();
@@ -101,14 +99,15 @@ impl Surveyor {
         let is_stalled = |vitals: &Vitals| vitals.concerns.as_ref().is_some_and(|concerns| concerns.is_stalled);
         let member = members.iter().find(|member| vitals.get(&member.key).is_some_and(is_stalled))?;
 
-        Some(Finding {
-            status: Status::Unknown,
-            text: format!("The cluster of {} has no leader, so it admits no node.", label(&member.id)),
-            remedy: format!(
+        Some(Finding::new(
+            FindingKind::NoLeader,
+            Status::Unknown,
+            format!("The cluster of {} has no leader, so it admits no node.", label(&member.id)),
+            format!(
                 "Start its stopped nodes with their data folders. If these are lost, run `{}`.",
                 self.queries.own().recover_command(&member.addr)
             ),
-        })
+        ))
     }
 
     fn node_report(&self, node: NodeKey, survey: &Survey<'_>, status: Status) -> NodeReport {

@@ -3,7 +3,7 @@
 use super::survey::Survey;
 use crate::base::Level;
 use crate::net::Role;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 use crate::node::ops::restore::archive::Archiving;
 
 impl Survey<'_> {
@@ -19,6 +19,7 @@ impl Survey<'_> {
             });
             // A rollout of the setting waits for the status `ok` after each node. A missing point degrades it soon enough.
             findings.extend(self.finding(
+                FindingKind::ArchiveNotSet,
                 Status::Ok,
                 &lacking,
                 ["lacks the setting `archive`", "lack the setting `archive`"],

@@ -7,7 +7,7 @@ use super::survey::Survey;
 use crate::base::{CollectTree, Tally, label};
 use crate::entity::{CallCount, FailureKind};
 use crate::node::ops::monitor::view::CallReport;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 /// Failures are lasting if they have this share of the calls in each of the latest spans, in percent.
 pub(crate) const FAILING_SHARE: u64 = 5;
@@ -87,11 +87,12 @@ impl Survey<'_> {
             let (calls, failed) = sum.latest_sum();
             let percent = failed.saturating_mul(100) / calls.max(1);
             let cause = sum.causes().max_by_key(|(_, calls)| *calls).map_or("", |(cause, _)| cause);
-            Finding {
-                status: Status::Degraded,
-                text: format!("{percent} % of the calls of `{}` to `{}` fail.", label(message), label(entity_type)),
-                remedy: remedy(cause).to_owned(),
-            }
+            Finding::new(
+                FindingKind::CallsFailing,
+                Status::Degraded,
+                format!("{percent} % of the calls of `{}` to `{}` fail.", label(message), label(entity_type)),
+                remedy(cause),
+            )
         };
         failing.iter().take(FAILING_FINDINGS_MAX).map(finding).collect()
     }
@@ -100,18 +101,19 @@ impl Survey<'_> {
 fn remedy(cause: &str) -> &'static str {
     match cause {
         "timeout" | "overloaded" => {
-            "Most time out or find no room. `casty top` names the overloaded entities. Send them less, make their handlers faster, or spread \
-             their work over several entities."
+            "Most time out or find no room. `casty top` names the overloaded entities. Send them less, make their \
+             handlers faster, or spread their work over several entities."
         }
         "panicked" => {
-            "The handler panics. `casty top` names the entities, and the logs of their nodes have the cause. Roll back or mend the program."
+            "The handler panics. `casty top` names the entities, and the logs of their nodes have the cause. Roll \
+             back or mend the program."
         }
         "refused" => {
             "Most are refused, for example because a state is at its limit. `casty top` names the largest entities."
         }
         _ => {
-            "Most find their entity unavailable, or get no answer. Follow the other findings. Without any, the error that the callers get has \
-             the cause, such as a state that cannot be loaded."
+            "Most find their entity unavailable, or get no answer. Follow the other findings. Without any, the error \
+             that the callers get has the cause, such as a state that cannot be loaded."
         }
     }
 }

@@ -8,7 +8,7 @@ use crate::entity::Steering;
 use crate::entity::controls::{Pause, Rank, Stage};
 use crate::net::Role;
 use crate::node::ops::report::words::{argument, form, span};
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Survey<'_> {
     pub(crate) fn control_findings(&self, steering: &Steering) -> Vec<Finding> {
@@ -21,12 +21,12 @@ impl Survey<'_> {
             match steering.rank(node, None) {
                 Rank::Proven => {}
                 Rank::Unproven => unproven.entry(build).or_default().push(node),
-                Rank::Canary => findings.push(Finding {
-                    status: Status::Ok,
-                    text: format!("{} is the canary of the build {}.", label(&entry.id), label(&build)),
-                    remedy: "In a deploy, run `casty canary check`, and then `accept` or `stop`. In a rollback, restart the other nodes."
-                        .to_owned(),
-                }),
+                Rank::Canary => findings.push(Finding::new(
+FindingKind::Canary,
+Status::Ok,
+format!("{} is the canary of the build {}.", label(&entry.id), label(&build)),
+"In a deploy, run `casty canary check`, and then `accept` or `stop`. In a rollback, restart the other nodes.",
+)),
             }
         }
 
@@ -34,15 +34,17 @@ impl Survey<'_> {
             let first = argument(self.topology.nodes()[&nodes[0]].id.as_str());
             let subject = format!("{} {}", self.names(nodes.iter().copied(), "and"), form(nodes.len(), "runs", "run"));
             let is_stopped = controls.trial_at(Stage::Stopped).is_some_and(|trial| trial.build == build);
-            let kind = if is_stopped { "stopped" } else { "new" };
+            let kind = if is_stopped { FindingKind::StoppedBuild } else { FindingKind::NewBuild };
+            let adjective = if is_stopped { "stopped" } else { "new" };
             let remedy = if is_stopped {
                 "Its canary was stopped, and `casty events` says by whom. Roll it back, or deploy a corrected build."
                     .to_owned()
             } else {
                 format!("Try it with `casty canary start {first}`, or complete the deploy.")
             };
-            let text = format!("{subject} the {kind} build {}, which leads only where no other can.", label(&build));
-            findings.push(Finding { status: Status::Ok, text, remedy });
+            let text =
+                format!("{subject} the {adjective} build {}, which leads only where no other can.", label(&build));
+            findings.push(Finding::new(kind, Status::Ok, text, remedy));
         }
         findings
     }
@@ -56,9 +58,10 @@ fn paused(pause: &Pause, now: u64) -> Finding {
         None => format!("The background work of `{entity_type}`"),
     };
     let arguments: Vec<_> = [&pause.entity_type].into_iter().chain(&pause.flow).map(|name| argument(name)).collect();
-    Finding {
-        status: Status::Degraded,
-        text: format!("{subject} has been paused for {}.", span(now.saturating_sub(pause.since_ms / 1_000))),
-        remedy: format!("Continue it with `casty resume {}`.", arguments.join(" ")),
-    }
+    Finding::new(
+        FindingKind::Paused,
+        Status::Degraded,
+        format!("{subject} has been paused for {}.", span(now.saturating_sub(pause.since_ms / 1_000))),
+        format!("Continue it with `casty resume {}`.", arguments.join(" ")),
+    )
 }

@@ -9,7 +9,7 @@ use crate::entity::table::{NAMED_USERS, VariantUsers};
 use crate::net::Role;
 use crate::node::ops::monitor::view::ProgramReport;
 use crate::node::ops::report::words::{form, list};
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 /// The entities of a group that may be stored in a version which some of its voters cannot run.
 pub(super) struct Newer {
@@ -67,6 +67,7 @@ impl Survey<'_> {
                         counts.push((version, users, true));
                     }
                 }
+
                 for (version, count, is_for_variant) in counts {
                     let is_able = |program| if is_for_variant { program >= version } else { of.runs(program, version) };
                     let nodes = |runs: bool| {
@@ -140,7 +141,7 @@ impl Survey<'_> {
         let mut findings = Vec::new();
         for of in &self.versions {
             let newer: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag && !it.is_for_variant).collect();
-            let used_variants = self.used_variants(of).map(|(finding, _)| finding);
+            let used_variants = self.used_variants(of);
             let is_variant_used = used_variants.is_some();
             findings.extend(used_variants);
             findings.extend(self.refused_entities(of, &newer));
@@ -148,16 +149,20 @@ impl Survey<'_> {
             findings.extend(self.mixed_versions(of, is_variant_used));
             findings.extend(self.kept_events(of));
         }
+
         let fingerprints: BTreeSet<_> =
             self.running().filter_map(|node| Some(self.concerns(node)?.program.fingerprint)).collect_tree();
         if findings.is_empty() && fingerprints.len() > 1 {
             findings.push(note(
+                FindingKind::MixedPrograms,
                 "The nodes run programs with different entity types or handlers.".to_owned(),
-                "Complete the deploy, or undo it. After an undo, the entities and the stored messages of the newer program wait for it.",
+                "Complete the deploy, or undo it. After an undo, the entities and the stored messages of the newer \
+                 program wait for it.",
             ));
         }
         if let Some(missing) = &self.missing_handler {
             findings.push(note(
+                FindingKind::HandlerMissing,
                 format!("Stored work waits, because {}.", line(missing)),
                 "Deploy a program with that handler to all nodes, and the work continues. `casty stuck` lists it.",
             ));
@@ -170,41 +175,41 @@ impl Survey<'_> {
         let count = refused.iter().filter_map(|it| it.count).fold(0, u64::saturating_add);
         let uncounted = newer.iter().find(|it| it.able.is_empty() && it.is_being_counted);
         let Some(stored) = refused.iter().map(|it| it.version).max() else {
-            return uncounted.map(|it| Finding {
-                status: Status::Degraded,
-                text: format!(
-                    "Entities of `{}` may be stored in version {}, which their nodes cannot run.",
-                    label(&of.name),
-                    it.version
-                ),
-                remedy: "Wait until the leaders have counted them.".to_owned(),
+            return uncounted.map(|it| {
+                Finding::new(
+                    FindingKind::VersionWithoutNode,
+                    Status::Degraded,
+                    format!(
+                        "Entities of `{}` may be stored in version {}, which their nodes cannot run.",
+                        label(&of.name),
+                        it.version
+                    ),
+                    "Wait until the leaders have counted them.",
+                )
             });
         };
+
         let running = refused.iter().flat_map(|it| &it.older).filter_map(|node| self.version_of(*node, of)).max()?;
         let bound = if of.is_in_database || uncounted.is_some() { "At least " } else { "" };
         let subject = if count == 1 { "entity of" } else { "entities of" };
         let verb = if count == 1 { "is" } else { "are" };
-        Some(Finding {
-            status: Status::Unavailable,
-            text: format!(
-                "{bound}{count} {subject} `{}` {verb} stored in version {stored}, and the nodes that could run them have version {running}.",
+        Some(Finding::new(
+            FindingKind::VersionWithoutNode,
+            Status::Unavailable,
+            format!(
+                "{bound}{count} {subject} `{}` {verb} stored in version {stored}, and the nodes that could run them \
+                 have version {running}.",
                 label(&of.name)
             ),
-            remedy: format!(
-                "Deploy version {stored} to the nodes that have an older one, or start the updated nodes again. To return to version {running}, restore a backup from before the deploy."
+            format!(
+                "Deploy version {stored} to the nodes that have an older one, or start the updated nodes again. To \
+                 return to version {running}, restore a backup from before the deploy."
             ),
-        })
+        ))
     }
 
-    /// Returns the text of each finding about new variants, with a sentence that names its first entities.
-    pub(crate) fn named_variant_users(&self) -> BTreeMap<String, String> {
-        let findings = self.versions.iter().filter_map(|of| self.used_variants(of));
-        let named = findings.filter(|(_, ids)| !ids.is_empty());
-        named.map(|(finding, ids)| (finding.text, format!("These entities include {}.", ids.join(", ")))).collect_tree()
-    }
-
-    /// Returns a finding about the entities that wait for the program with their variants, or would after a rollback, and their first ids.
-    fn used_variants(&self, of: &Versions) -> Option<(Finding, Vec<String>)> {
+    /// Returns a finding about the entities that wait for the program with their variants, or would after a rollback.
+    fn used_variants(&self, of: &Versions) -> Option<Finding> {
         let mut users: Vec<_> = self.newer.iter().filter(|it| it.entity_type == of.tag && it.is_for_variant).collect();
         let name = label(&of.name);
         let is_complete = !of.is_in_database && users.iter().all(|it| it.count.is_some());
@@ -215,13 +220,15 @@ impl Survey<'_> {
         let version = users.iter().map(|it| it.version).max()?;
         let count = users.iter().filter_map(|it| it.count).fold(0, u64::saturating_add);
         if count == 0 {
-            let finding = Finding {
-                status: Status::Degraded,
-                text: format!("Entities of `{name}` may use a variant of version {version}, which their nodes lack."),
-                remedy: "Wait until the leaders have counted them.".to_owned(),
-            };
-            return are_waiting.then_some((finding, Vec::new()));
+            let finding = Finding::new(
+                FindingKind::NewVariantUsed,
+                Status::Degraded,
+                format!("Entities of `{name}` may use a variant of version {version}, which their nodes lack."),
+                "Wait until the leaders have counted them.",
+            );
+            return are_waiting.then_some(finding);
         }
+
         let mut ids = BTreeSet::new();
         for newer in &users {
             let group = self.groups.iter().find(|group| group.id == newer.group);
@@ -229,23 +236,29 @@ impl Survey<'_> {
             ids.extend(counted.iter().flat_map(|it| &it.ids).map(|id| format!("`{}`", line(id))));
         }
         let ids: Vec<_> = ids.into_iter().take(NAMED_USERS).collect();
+
         let bound = if is_complete { "" } else { "At least " };
         let noun = form(count as usize, "entity", "entities");
         let verb = form(count as usize, "uses", "use");
         let text = format!("{bound}{count} {noun} of `{name}` {verb} a variant that version {version} has added");
         let finding = match are_waiting {
-            true => Finding {
-                status: Status::Unavailable,
-                text: format!("{text}, and cannot run."),
-                remedy: format!(
-                    "Deploy version {version} again. Nothing is lost, and the other entities keep working."
-                ),
-            },
-            false => {
-                note(format!("{text}."), "Complete the deploy. After an undo, such entities wait for that version.")
-            }
+            true => Finding::new(
+                FindingKind::NewVariantUsed,
+                Status::Unavailable,
+                format!("{text}, and cannot run."),
+                format!("Deploy version {version} again. Nothing is lost, and the other entities keep working."),
+            ),
+            false => note(
+                FindingKind::NewVariantUsed,
+                format!("{text}."),
+                "Complete the deploy. After an undo, such entities wait for that version.",
+            ),
         };
-        Some((finding, ids))
+        if ids.is_empty() {
+            return Some(finding);
+        }
+        let remedy = format!("{} These entities include {}.", finding.remedy, ids.join(", "));
+        Some(finding.with_ids(remedy))
     }
 
     fn sole_programs(&self, of: &Versions, newer: &[&Newer]) -> Option<Finding> {
@@ -254,7 +267,7 @@ impl Survey<'_> {
         let nodes = self.names(sole.iter().flat_map(|it| it.able.iter().copied()), "and");
         let text =
             format!("Entities of `{}` that are stored in version {version} can run only on {nodes}.", label(&of.name));
-        Some(note(text, "Update the next node. Until then, stop no updated one."))
+        Some(note(FindingKind::VersionOnOneNode, text, "Update the next node. Until then, stop no updated one."))
     }
 
     fn mixed_versions(&self, of: &Versions, is_variant_used: bool) -> Option<Finding> {
@@ -268,13 +281,19 @@ impl Survey<'_> {
         let matters = |version: &u32| versions.contains(version) || *version < highest && is_stored(*version);
         Some(match of.after(lowest).filter(matters).find(|version| !of.runs(lowest, *version)) {
             // The finding about the variant says what an undo costs.
-            None if is_variant_used => note(text, "Complete the deploy."),
+            None if is_variant_used => note(FindingKind::MixedVersions, text, "Complete the deploy."),
             None if let Some(version) = of.lacked_variants(lowest, highest) => note(
+                FindingKind::MixedVersions,
                 format!("{text} This deploy can be undone until an entity uses a variant of version {version}."),
                 "Complete the deploy, or undo it.",
             ),
-            None => note(format!("{text} This deploy can be undone."), "Complete the deploy, or undo it."),
+            None => note(
+                FindingKind::MixedVersions,
+                format!("{text} This deploy can be undone."),
+                "Complete the deploy, or undo it.",
+            ),
             Some(version) => note(
+                FindingKind::OneWayDeploy,
                 format!("{text} This deploy is one-way: version {lowest} cannot run what version {version} stores."),
                 "Complete the deploy. A return needs a backup from before it.",
             ),
@@ -292,16 +311,20 @@ impl Survey<'_> {
                 stored = Some(version);
             }
         }
+
         let stored = stored?;
         let bound = if of.is_in_database { "at least " } else { "" };
         let noun = form(count as usize, "entity", "entities");
         Some(note(
+            FindingKind::EventsGrowing,
             format!(
-                "The events of {bound}{count} {noun} of `{}` grow without a snapshot, because version {stored} was rolled back.",
+                "The events of {bound}{count} {noun} of `{}` grow without a snapshot, because version {stored} was \
+                 rolled back.",
                 label(&of.name)
             ),
             &format!(
-                "Deploy version {stored} again, or a later one. A version that names its fields in `removed` is one-way."
+                "Deploy version {stored} again, or a later one. A version that names its fields in `removed` is \
+                 one-way."
             ),
         ))
     }
@@ -322,6 +345,6 @@ impl Survey<'_> {
     }
 }
 
-fn note(text: String, remedy: &str) -> Finding {
-    Finding { status: Status::Ok, text, remedy: remedy.to_owned() }
+fn note(kind: FindingKind, text: String, remedy: &str) -> Finding {
+    Finding::new(kind, Status::Ok, text, remedy)
 }

@@ -7,9 +7,9 @@ use crate::base::{CollectTree, NodeKey, label, line};
 use crate::codec::tag;
 use crate::net::Role;
 use crate::node::ops::monitor::protocol::vitals::Faults;
-use crate::node::ops::report::Finding;
 use crate::node::ops::report::Status::{Degraded, Ok};
 use crate::node::ops::report::words::span;
+use crate::node::ops::report::{Finding, FindingKind};
 
 impl Survey<'_> {
     pub(crate) fn faults(&self, node: NodeKey) -> Option<&Faults> {
@@ -43,24 +43,28 @@ impl Survey<'_> {
         let mut findings = Vec::new();
         for name in missing.difference(&retired) {
             let Some((node, why)) = self.why_no_node_runs(name) else { continue };
-            findings.push(Finding {
-                status: Degraded,
-                text: format!("{subject} runs the entity type `{}`.", label(name)),
-                remedy: format!(
-                    "Its calls fail, and its stored work waits. On {}, {}. If the type is gone on purpose, add it to the setting `retired_types`.",
+            findings.push(Finding::new(
+                FindingKind::TypeWithoutNode,
+                Degraded,
+                format!("{subject} runs the entity type `{}`.", label(name)),
+                format!(
+                    "Its calls fail, and its stored work waits. On {}, {}. If the type is gone on purpose, add it to \
+                     the setting `retired_types`.",
                     self.names([node], "and"),
                     line(why)
                 ),
-            });
+            ));
         }
+
         // A forgotten entry would hide the next loss of the type.
         for name in retired.difference(&missing) {
             if !self.nodes_concerned(|concerns| concerns.program.versions.contains_key(&tag(name))).is_empty() {
-                findings.push(Finding {
-                    status: Ok,
-                    text: format!("The nodes run the entity type `{}`, which is in `retired_types`.", label(name)),
-                    remedy: "Remove it from the program, or from the setting.".to_owned(),
-                });
+                findings.push(Finding::new(
+                    FindingKind::RetiredTypeRuns,
+                    Ok,
+                    format!("The nodes run the entity type `{}`, which is in `retired_types`.", label(name)),
+                    "Remove it from the program, or from the setting.",
+                ));
             }
         }
         findings
@@ -72,15 +76,16 @@ impl Survey<'_> {
             // A singleton that no node runs has the finding of its type, or is retired.
             for name in vitals.troubles.faults.unstarted.iter().filter(|name| self.why_no_node_runs(name).is_none()) {
                 let node = self.names([*node], "and");
-                findings.push(Finding {
-                    status: Degraded,
-                    text: format!("The singleton `{}` cannot start on {node}.", label(name)),
+                findings.push(Finding::new(
+                    FindingKind::SingletonNotStarted,
+                    Degraded,
+                    format!("The singleton `{}` cannot start on {node}.", label(name)),
                     // The error may quote the state, which not every operator may see.
-                    remedy: format!(
-                        "The log of {node} has the cause, unless `on_start` still waits. Remove the cause, deploy a corrected program, or \
-                         repair the state with `casty import`. The node keeps trying."
+                    format!(
+                        "The log of {node} has the cause, unless `on_start` still waits. Remove the cause, deploy a \
+                         corrected program, or repair the state with `casty import`. The node keeps trying."
                     ),
-                });
+                ));
             }
         }
         findings
@@ -91,28 +96,30 @@ impl Survey<'_> {
         let remedy = "Replace the files of HTTPS with a renewed certificate. The nodes read them without a restart.";
         let expired = self.nodes(|node| expiry(node).is_some_and(|expires| expires < self.now));
         let verbs = ["has a certificate of HTTPS that has expired", "have certificates of HTTPS that have expired"];
-        let mut findings = Vec::from_iter(self.finding(Degraded, &expired, verbs, remedy));
+        let mut findings =
+            Vec::from_iter(self.finding(FindingKind::HttpsCertificateExpired, Degraded, &expired, verbs, remedy));
         let due = self.nodes(|node| expiry(node).is_some_and(|expires| expires >= self.now));
         if let Some(first) = due.iter().copied().filter_map(expiry).min() {
             let left = span(first - self.now);
             let one = format!("has a certificate of HTTPS that expires in {left}");
             let many = format!("have certificates of HTTPS that expire soon, the first in {left}");
-            findings.extend(self.finding(Degraded, &due, [&one, &many], remedy));
+            findings.extend(self.finding(FindingKind::HttpsCertificateExpiring, Degraded, &due, [&one, &many], remedy));
         }
         findings
     }
 
     fn failed_backup(&self) -> Option<Finding> {
         let failure = self.failed_backup.as_ref()?;
-        Some(Finding {
-            status: Degraded,
-            text: "The last backup has failed.".to_owned(),
-            remedy: format!(
+        Some(Finding::new(
+            FindingKind::BackupFailed,
+            Degraded,
+            "The last backup has failed.",
+            format!(
                 "Remove the cause, and make another backup. {} reported {} ago: {}.",
                 label(&failure.node),
                 span(self.now.saturating_sub(failure.time_ms / 1_000)),
                 line(&failure.cause)
             ),
-        })
+        ))
     }
 }

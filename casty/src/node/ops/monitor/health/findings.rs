@@ -10,9 +10,9 @@ use crate::net::Role;
 use crate::node::cluster::meta::Stay;
 use crate::node::ops::monitor::protocol::vitals::{Concerns, Vitals};
 use crate::node::ops::monitor::view::Disk;
-use crate::node::ops::report::Finding;
 use crate::node::ops::report::Status::{self, Degraded, Ok, Unavailable};
 use crate::node::ops::report::words::{argument, form, list, span};
+use crate::node::ops::report::{Finding, FindingKind};
 
 /// A disk that is this full gets a note, in percent.
 const FULL_DISK: u128 = 90;
@@ -21,8 +21,8 @@ const FULL_DISK: u128 = 90;
 const MANY_GROUPS: usize = 8;
 
 /// A data file keeps its size when rows are deleted, so no request to the cluster frees space on the disk.
-const FREE_SPACE: &str = "Enlarge the disk, or delete other files on it, such as backups and `casty.redb.given-up-*`. Deleting entities frees no \
-                          space on the disk.";
+const FREE_SPACE: &str = "Enlarge the disk, or delete other files on it, such as backups and \
+                          `casty.redb.given-up-*`. Deleting entities frees no space on the disk.";
 
 impl Survey<'_> {
     /// Returns all findings, the worst first.
@@ -53,7 +53,15 @@ impl Survey<'_> {
         findings.extend(self.fault_findings());
         findings.extend(self.archive.iter().cloned());
         findings.extend(self.mirrors().iter().flat_map(|(name, figures)| figures.findings(name)));
-        findings.extend(self.notes(stuck));
+
+        // These are notes, which leave the status `ok`.
+        findings.extend(Self::stuck_work(stuck));
+        findings.extend(self.filling_disks());
+        findings.extend(self.moves());
+        findings.extend(self.many_groups());
+        findings.extend(self.silent_nodes());
+        findings.extend(self.releases());
+
         // An operator has chosen a pause, so each fault takes the headline from it.
         findings.extend(self.controls.iter().filter(|it| it.status != Ok).cloned());
         findings.sort_by_key(|finding| Reverse(finding.status));
@@ -72,8 +80,13 @@ impl Survey<'_> {
         // After a while, a node dials only its seeds. So one failed look-up may explain all missing links.
         let otherwise = format!("There is no link to {}. {remedy}", self.names(down.iter().copied(), "or"));
         let look_ups = |node: &NodeKey| self.faults(*node)?.failed_look_ups(&self.names([*node], "and"), &otherwise);
-        if let Some(unreachable) = self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy)
-        {
+        if let Some(unreachable) = self.finding(
+            FindingKind::NodeUnreachable,
+            Status::Unknown,
+            &down,
+            ["is unreachable", "are unreachable"],
+            &remedy,
+        ) {
             findings.push(self.vitals.keys().find_map(look_ups).unwrap_or(unreachable));
         }
         findings.sort_by_key(|finding| Reverse(finding.status));
@@ -93,9 +106,16 @@ impl Survey<'_> {
             }
         };
         if lost.iter().any(|group| !group.voters().iter().any(|node| self.reachable.contains(node))) {
-            remedy += " A group without a reachable replica would start empty, so consider restoring a backup with `casty recover --into`.";
+            remedy += " A group without a reachable replica would start empty, so consider restoring a backup with \
+                       `casty recover --into`.";
         }
-        self.group_finding(Unavailable, Standing::is_lost, ["has no majority", "have no majority"], &remedy)
+        self.group_finding(
+            FindingKind::NoMajority,
+            Unavailable,
+            Standing::is_lost,
+            ["has no majority", "have no majority"],
+            &remedy,
+        )
     }
 
     fn unwritable_groups(&self) -> Option<Finding> {
@@ -107,7 +127,13 @@ impl Survey<'_> {
             let has_followers = group.has_majority_that(|node| group.answers(node) && takes_entries(node));
             group.id != GroupId::META && group.has_majority() && !(has_fit_leader && has_followers)
         };
-        self.group_finding(Unavailable, is_unwritable, ["cannot store writes, because disks are full"; 2], FREE_SPACE)
+        self.group_finding(
+            FindingKind::NoSpaceForWrites,
+            Unavailable,
+            is_unwritable,
+            ["cannot store writes, because disks are full"; 2],
+            FREE_SPACE,
+        )
     }
 
     fn unreachable_nodes(&self) -> Vec<Finding> {
@@ -120,12 +146,15 @@ impl Survey<'_> {
         // A group without a majority cannot replace a replica.
         if !self.groups.iter().any(Standing::is_lost) {
             remedy += &format!(
-                " If one is gone for good, run `casty remove {name}`. Otherwise the cluster replaces it after `remove_after`."
+                " If one is gone for good, run `casty remove {name}`. Otherwise the cluster replaces it after \
+                 `remove_after`."
             );
         }
+
         let findings = [
-            self.finding(Degraded, &down, ["is unreachable", "are unreachable"], &remedy),
+            self.finding(FindingKind::NodeUnreachable, Degraded, &down, ["is unreachable", "are unreachable"], &remedy),
             self.finding(
+                FindingKind::NodeLostData,
                 Degraded,
                 &self.nodes(|node| self.returned.contains(&node)),
                 ["has returned without its data", "have returned without their data"],
@@ -139,26 +168,30 @@ impl Survey<'_> {
         let starting = self.nodes_with(|it| it.details.waits_for.is_some());
         let awaited = starting.first().and_then(|node| self.vitals.get(node)?.details.waits_for.as_ref());
         let wait = format!("Wait for {}.", line(&awaited.map_or("", String::as_str)));
+
         let findings = [
             self.finding(
+                FindingKind::DiskFull,
                 Degraded,
                 &self.nodes_with(|it| it.is_full),
                 ["has a full disk", "have full disks"],
                 FREE_SPACE,
             ),
             self.finding(
+                FindingKind::NodeBlocked,
                 Degraded,
                 &self.nodes_with(|it| it.is_blocked),
                 ["is blocked by handlers", "are blocked by handlers"],
                 "The log names the handlers. Run long computations in `spawn_blocking`.",
             ),
             self.finding(
+                FindingKind::NodeStopping,
                 Degraded,
                 &self.nodes_with(|it| it.is_stopping),
                 ["is shutting down", "are shutting down"],
                 "Stop no other node meanwhile.",
             ),
-            self.finding(Degraded, &starting, ["is starting", "are starting"], &wait),
+            self.finding(FindingKind::NodeStarting, Degraded, &starting, ["is starting", "are starting"], &wait),
         ];
         findings.into_iter().flatten().collect()
     }
@@ -175,31 +208,38 @@ impl Survey<'_> {
                 && self.reachable.contains(&node)
                 && !self.vitals.get(&node).is_some_and(is_explained)
         });
+
         let findings = [
             self.finding(
+                FindingKind::ReplicasBehind,
                 Degraded,
                 &behind,
                 ["has replicas that are behind", "have replicas that are behind"],
-                "Stop no other node until they have caught up. If they stay behind, check the load, the disk and the network.",
+                "Stop no other node until they have caught up. If they stay behind, check the load, the disk and the \
+                 network.",
             ),
             self.group_finding(
+                FindingKind::TooFewReplicas,
                 Degraded,
                 |group| group.has_majority() && group.lacking().any(|node| !self.topology.nodes().contains_key(&node)),
                 ["lacks the replica of a restarted node", "lack the replicas of restarted nodes"],
                 "Stop no other node until the replicas are copied.",
             ),
             self.group_finding(
+                FindingKind::TooFewReplicas,
                 Degraded,
                 |group| group.has_majority() && group.votes() < self.votes_due(group.id),
                 ["has too few replicas", "have too few replicas"],
                 "Stop no node until the replicas are copied.",
             ),
             self.group_finding(
+                FindingKind::NoLeader,
                 Degraded,
                 |group| group.has_majority() && group.leader.is_none(),
                 ["has no leader", "have no leader"],
-                "An election takes about a second. If it lasts longer, check the network between the nodes. If a node has logged lost or \
-                 damaged writes, start all other nodes, or run `casty recover --running` if one is gone for good.",
+                "An election takes about a second. If it lasts longer, check the network between the nodes. If a \
+                 node has logged lost or damaged writes, start all other nodes, or run `casty recover --running` if \
+                 one is gone for good.",
             ),
         ];
         findings.into_iter().flatten().collect()
@@ -215,25 +255,29 @@ impl Survey<'_> {
             let name = self.machine(group.id);
             let verb = form(missed.len(), "does", "do");
             let nodes = self.names(missed, "and");
-            findings.push(Finding {
-                status: if group.has_majority() { Degraded } else { Unavailable },
-                text: format!("{nodes} {verb} not start the state machine `{}`.", label(&name)),
-                remedy: format!(
-                    "Deploy a program that starts it. To retire it, deploy all nodes without it, and run `casty remove-machine {}`.",
+            findings.push(Finding::new(
+                FindingKind::MachineNotStarted,
+                if group.has_majority() { Degraded } else { Unavailable },
+                format!("{nodes} {verb} not start the state machine `{}`.", label(&name)),
+                format!(
+                    "Deploy a program that starts it. To retire it, deploy all nodes without it, and run `casty \
+                     remove-machine {}`.",
                     argument(name)
                 ),
-            });
+            ));
         }
+
         for group in &self.unused {
             let name = self.machine(group.id);
-            findings.push(Finding {
-                status: Degraded,
-                text: format!("No program starts the state machine `{}`, so backups lack it.", label(&name)),
-                remedy: format!(
+            findings.push(Finding::new(
+                FindingKind::MachineUnused,
+                Degraded,
+                format!("No program starts the state machine `{}`, so backups lack it.", label(&name)),
+                format!(
                     "Deploy a program that starts it, or delete its state with `casty remove-machine {}`.",
                     argument(name)
                 ),
-            });
+            ));
         }
         findings
     }
@@ -241,20 +285,19 @@ impl Survey<'_> {
     fn missing_nodes(&self) -> Option<Finding> {
         let expected = self.reachable.iter().filter_map(|node| Some(self.concerns(*node)?.expected_size)).max()?;
         let nodes = self.topology.replica_nodes();
-        (nodes < usize::from(expected)).then(|| Finding {
-            status: Degraded,
-            text: format!("The cluster has {nodes} of the {expected} nodes that `expected_size` asks for."),
-            remedy: "Start another node with an empty folder. To keep a smaller cluster, lower `expected_size` on all nodes. This finding lasts until the last of them has restarted.".to_owned(),
-        })
+        let text = format!("The cluster has {nodes} of the {expected} nodes that `expected_size` asks for.");
+        let remedy = "Start another node with an empty folder. To keep a smaller cluster, lower `expected_size` on \
+                      all nodes. This finding lasts until the last of them has restarted.";
+        (nodes < usize::from(expected)).then(|| Finding::new(FindingKind::TooFewNodes, Degraded, text, remedy))
     }
 
     fn other_cluster(&self) -> Option<Finding> {
         let nodes = self.nodes_concerned(|it| it.other_cluster.is_some());
         let address = label(self.concerns(*nodes.first()?)?.other_cluster.as_ref()?);
         let verbs = ["meets", "meet"].map(|verb| format!("{verb} another cluster of the same name, at {address}"));
-        let remedy = "Find out which cluster has your data, and stop the nodes of the other one. With empty folders and `join_only`, they \
-                      join this one. If both should run, give each its own `cluster_name`.";
-        self.finding(Degraded, &nodes, [&verbs[0], &verbs[1]], remedy)
+        let remedy = "Find out which cluster has your data, and stop the nodes of the other one. With empty folders \
+                      and `join_only`, they join this one. If both should run, give each its own `cluster_name`.";
+        self.finding(FindingKind::OtherCluster, Degraded, &nodes, [&verbs[0], &verbs[1]], remedy)
     }
 
     fn certificates(&self) -> Vec<Finding> {
@@ -264,15 +307,16 @@ impl Survey<'_> {
         if let Some(fault) = unusable.first().and_then(|node| certificate(node)?.fault.as_ref()) {
             let verbs = ["has a certificate that is not valid", "have certificates that are not valid"];
             let remedy = format!("Replace the files, and restart no node before that. The cause: {}.", line(fault));
-            findings.extend(self.finding(Degraded, &unusable, verbs, &remedy));
+            findings.extend(self.finding(FindingKind::CertificateInvalid, Degraded, &unusable, verbs, &remedy));
         }
+
         let due = self.nodes(|node| certificate(&node).is_some_and(|it| it.is_due && it.fault.is_none()));
         if let Some(first) = due.iter().filter_map(|node| Some(certificate(node)?.expires)).min() {
             let left = span(first.saturating_sub(self.now));
             let one = format!("has a certificate that expires in {left}");
             let many = format!("have certificates that expire soon, the first in {left}");
             let remedy = "Replace the files with a renewed certificate. The nodes read them without a restart.";
-            findings.extend(self.finding(Degraded, &due, [&one, &many], remedy));
+            findings.extend(self.finding(FindingKind::CertificateExpiring, Degraded, &due, [&one, &many], remedy));
         }
         findings
     }
@@ -284,23 +328,25 @@ impl Survey<'_> {
             let failed = self.nodes_concerned(|it| it.builds.get(name).is_some_and(|build| build.has_failed));
             if !failed.is_empty() {
                 let remedy = format!(
-                    "The log of {} names the entity that cannot be stored, and the cause. Repair the entity, or deploy a program that can store it.",
+                    "The log of {} names the entity that cannot be stored, and the cause. Repair the entity, or \
+                     deploy a program that can store it.",
                     self.names(failed, "and")
                 );
-                return Finding {
-                    status: Degraded,
-                    text: format!("An index of `{}` cannot be built.", label(name)),
+                return Finding::new(
+                    FindingKind::IndexFailed,
+                    Degraded,
+                    format!("An index of `{}` cannot be built.", label(name)),
                     remedy,
-                };
+                );
             }
+
             let done: u64 = builds().filter(|(of, _)| *of == name).map(|(_, build)| build.done).sum();
-            Finding {
-                status: Ok,
-                text: format!("The indexes of `{}` are being built. Entities done so far: {done}.", label(name)),
-                remedy:
-                    "The build begins when all nodes run the new program. Until it ends, look-ups in a new index fail."
-                        .to_owned(),
-            }
+            Finding::new(
+                FindingKind::IndexBuilding,
+                Ok,
+                format!("The indexes of `{}` are being built. Entities done so far: {done}.", label(name)),
+                "The build begins when all nodes run the new program. Until it ends, look-ups in a new index fail.",
+            )
         };
         names.into_iter().map(finding).collect()
     }
@@ -309,7 +355,7 @@ impl Survey<'_> {
         let nodes = self.nodes_concerned(|it| it.start_fault.is_some());
         let fault = line(self.concerns(*nodes.first()?)?.start_fault.as_ref()?);
         let remedy = format!("Remove the cause, and restart no such node before that. The cause: {fault}.");
-        self.finding(Degraded, &nodes, ["could not start again"; 2], &remedy)
+        self.finding(FindingKind::NodeCannotRestart, Degraded, &nodes, ["could not start again"; 2], &remedy)
     }
 
     fn held_reminders(&self) -> Option<Finding> {
@@ -319,6 +365,7 @@ impl Survey<'_> {
         // All nodes of a restored copy have the setting on purpose.
         let is_mixed = self.nodes_concerned(|it| !it.holds_reminders).iter().any(runs_entities);
         self.finding(
+            FindingKind::RemindersHeld,
             if is_mixed { Degraded } else { Ok },
             &holding,
             ["has `hold_reminders`, so reminders are held", "have `hold_reminders`, so reminders are held"],
@@ -326,44 +373,69 @@ impl Survey<'_> {
         )
     }
 
-    /// Returns the findings that leave the status `ok`.
-    fn notes(&self, stuck: StuckCount) -> Vec<Finding> {
+    fn stuck_work(stuck: StuckCount) -> Option<Finding> {
+        if stuck.count == 0 {
+            return None;
+        }
+        let bound = if stuck.is_cut { "At least " } else { "" };
+        let subject = form(stuck.count, "reminder, post or flow is", "reminders, posts or flows are");
+        let text = format!("{bound}{} {subject} stuck.", stuck.count);
+        Some(Finding::new(FindingKind::StuckWork, Ok, text, "`casty stuck` shows the causes."))
+    }
+
+    fn filling_disks(&self) -> Option<Finding> {
         let is_almost_full = |disk: Disk| 100 * u128::from(disk.used_bytes) > FULL_DISK * u128::from(disk.total_bytes);
         let filling = self.nodes_with(|it| !it.is_full && it.details.disk.is_some_and(is_almost_full));
+        let verbs = ["has a disk that is over 90 % full", "have disks that are over 90 % full"];
+        self.finding(FindingKind::DiskAlmostFull, Ok, &filling, verbs, FREE_SPACE)
+    }
+
+    fn moves(&self) -> Vec<Finding> {
+        let leaving = self.nodes(|node| self.topology.nodes()[&node].stay == Stay::Leaves);
+        let remedy = "Stop a leaving node after it has left this list.";
+        let nodes = self.finding(FindingKind::NodeLeaving, Ok, &leaving, ["is leaving", "are leaving"], remedy);
+
+        let is_moving = |group: &Standing| !self.topology.placements()[&group.id].is_settled();
+        let verbs = ["moves to other nodes", "move to other nodes"];
+        let groups = self.group_finding(FindingKind::GroupsMoving, Ok, is_moving, verbs, "Calls continue meanwhile.");
+        nodes.into_iter().chain(groups).collect()
+    }
+
+    fn many_groups(&self) -> Option<Finding> {
+        let data_groups = self.groups.iter().filter(|group| group.id.is_data(self.topology.families())).count();
+        let nodes = self.topology.replica_nodes();
+        // A cluster that has never split has the groups that its founders have asked for.
+        if !self.groups.iter().any(|group| group.id.is_child()) || data_groups <= MANY_GROUPS * nodes {
+            return None;
+        }
+
+        let noun = form(nodes, "node", "nodes");
+        let text = format!("The cluster has {data_groups} groups for {nodes} {noun}, and groups never merge.");
+        let remedy = "Each group has its own heartbeats and batches, so many groups take more processor time, also \
+                      for each write. If that matters, add nodes.";
+        Some(Finding::new(FindingKind::TooManyGroups, Ok, text, remedy))
+    }
+
+    fn silent_nodes(&self) -> Option<Finding> {
         let silent = self.nodes(|node| {
             self.reachable.contains(&node) && !self.older.contains(&node) && !self.vitals.contains_key(&node)
         });
-        let leaving = self.nodes(|node| self.topology.nodes()[&node].stay == Stay::Leaves);
-        let is_moving = |group: &Standing| !self.topology.placements()[&group.id].is_settled();
+        let verbs = ["has not sent its figures in time", "have not sent their figures in time"];
+        self.finding(FindingKind::NodeSilent, Ok, &silent, verbs, "If this lasts, check the load and the network.")
+    }
+
+    fn releases(&self) -> Vec<Finding> {
+        let older = self.nodes(|node| self.older.contains(&node));
+        let verbs = ["runs casty 0.1.0, which sends no figures", "run casty 0.1.0, which sends no figures"];
+        let remedy = "Upgrade all nodes. Until then, reachable replicas count as current.";
+        let mut findings = Vec::from_iter(self.finding(FindingKind::MixedReleases, Ok, &older, verbs, remedy));
+
         let releases: BTreeSet<_> = self.vitals.values().map(|it| &it.details.release).collect_tree();
-        let data_groups = self.groups.iter().filter(|group| group.id.is_data(self.topology.families())).count();
-        let nodes = self.topology.replica_nodes();
-        let note = |text, remedy: &str| Finding { status: Ok, text, remedy: remedy.to_owned() };
-        let notes = [
-            (stuck.count > 0).then(|| {
-                let bound = if stuck.is_cut { "At least " } else { "" };
-                let subject = form(stuck.count, "reminder, post or flow is", "reminders, posts or flows are");
-                note(format!("{bound}{} {subject} stuck.", stuck.count), "`casty stuck` shows the causes.")
-            }),
-            self.finding(Ok, &filling, ["has a disk that is over 90 % full", "have disks that are over 90 % full"], FREE_SPACE),
-            self.finding(Ok, &leaving, ["is leaving", "are leaving"], "Stop a leaving node after it has left this list."),
-            self.group_finding(Ok, is_moving, ["moves to other nodes", "move to other nodes"], "Calls continue meanwhile."),
-            (self.groups.iter().any(|group| group.id.is_child()) && data_groups > MANY_GROUPS * nodes).then(|| {
-                note(
-                    format!("The cluster has {data_groups} groups for {nodes} {}, and groups never merge.", form(nodes, "node", "nodes")),
-                    "Each group has its own heartbeats and batches, so many groups take more processor time, also for each write. If that matters, add nodes.",
-                )
-            }),
-            self.finding(Ok, &silent, ["has not sent its figures in time", "have not sent their figures in time"], "If this lasts, check the load and the network."),
-            self.finding(
-                Ok,
-                &self.nodes(|node| self.older.contains(&node)),
-                ["runs casty 0.1.0, which sends no figures", "run casty 0.1.0, which sends no figures"],
-                "Upgrade all nodes. Until then, reachable replicas count as current.",
-            ),
-            (releases.len() > 1).then(|| note(format!("The nodes run casty {}.", list(releases.iter().map(line), "and")), "Complete the upgrade.")),
-        ];
-        notes.into_iter().flatten().collect()
+        if releases.len() > 1 {
+            let text = format!("The nodes run casty {}.", list(releases.iter().map(line), "and"));
+            findings.push(Finding::new(FindingKind::MixedReleases, Ok, text, "Complete the upgrade."));
+        }
+        findings
     }
 
     pub(crate) fn nodes(&self, test: impl Fn(NodeKey) -> bool) -> Vec<NodeKey> {
@@ -385,17 +457,19 @@ impl Survey<'_> {
     /// Returns a finding about nodes, if there are any. The verb has a form for one node, and one for several.
     pub(super) fn finding(
         &self,
+        kind: FindingKind,
         status: Status,
         nodes: &[NodeKey],
         [one, many]: [&str; 2],
         remedy: &str,
     ) -> Option<Finding> {
         let text = format!("{} {}.", self.names(nodes.iter().copied(), "and"), form(nodes.len(), one, many));
-        (!nodes.is_empty()).then(|| Finding { status, text, remedy: remedy.to_owned() })
+        (!nodes.is_empty()).then(|| Finding::new(kind, status, text, remedy))
     }
 
     fn group_finding(
         &self,
+        kind: FindingKind,
         status: Status,
         test: impl Fn(&Standing) -> bool,
         [one, many]: [&str; 2],
@@ -403,6 +477,6 @@ impl Survey<'_> {
     ) -> Option<Finding> {
         let count = self.groups_that(test).len();
         let text = format!("{count} of {} groups {}.", self.groups.len(), form(count, one, many));
-        (count > 0).then(|| Finding { status, text, remedy: remedy.to_owned() })
+        (count > 0).then(|| Finding::new(kind, status, text, remedy))
     }
 }

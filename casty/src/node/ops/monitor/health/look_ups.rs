@@ -4,7 +4,7 @@ use super::survey::Survey;
 use crate::base::{NodeKey, label, line};
 use crate::node::ops::monitor::protocol::vitals::Faults;
 use crate::node::ops::report::words::list;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Faults {
     /// Returns the finding of a node that reaches too few others, if its look-ups fail. `otherwise` is the remedy for stopped nodes.
@@ -16,10 +16,10 @@ impl Faults {
         };
         // Docker and Kubernetes remove the name of a node that has stopped, so the node cannot be sure.
         let remedy = format!(
-            "Check the DNS of {node} and the names in its settings, and ask another node, because the others may run. If the names exist \
-             only while their nodes run, these may have stopped. {otherwise}"
+            "Check the DNS of {node} and the names in its settings, and ask another node, because the others may \
+             run. If the names exist only while their nodes run, these may have stopped. {otherwise}"
         );
-        Some(Finding { status: Status::Unknown, text, remedy })
+        Some(Finding::new(FindingKind::LookUpFailed, Status::Unknown, text, remedy))
     }
 }
 
@@ -40,11 +40,12 @@ impl Survey<'_> {
             let others = self.names(self.nodes(|to| is_cut(to) && self.cannot_look_up(from, to)), "or");
             if !others.is_empty() {
                 let node = self.names([from], "and");
-                findings.push(Finding {
-                    status: Status::Degraded,
-                    text: format!("{node} cannot look up the name of {others}."),
-                    remedy: format!("Check the DNS of {node}. Stop no other node meanwhile."),
-                });
+                findings.push(Finding::new(
+                    FindingKind::LookUpFailed,
+                    Status::Degraded,
+                    format!("{node} cannot look up the name of {others}."),
+                    format!("Check the DNS of {node}. Stop no other node meanwhile."),
+                ));
             }
         }
         findings

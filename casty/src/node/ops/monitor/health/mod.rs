@@ -30,12 +30,14 @@ impl Survey<'_> {
                 format!("This node reaches {} of {nodes} nodes and cannot judge the cluster.", self.reachable.len());
             return Health { findings: self.findings_of_minority(), ..Health::unknown(headline, "Ask another node.") };
         }
+
         let findings = self.findings(stuck);
         let (status, worst) = findings.first().map_or((Status::Ok, ""), |worst| (worst.status, &*worst.text));
         if status == Status::Unavailable {
             let advice = self.advice_for_lost_groups().unwrap_or_else(|| findings[0].remedy.clone());
             return Health { status, headline: worst.to_owned(), advice, may_fail: None, findings };
         }
+
         let headline = match status {
             Status::Ok if nodes == 1 => "The only node is up.".to_owned(),
             Status::Ok => format!("All {nodes} nodes are up."),
@@ -43,6 +45,7 @@ impl Survey<'_> {
             _ if self.groups.iter().all(|group| group.leader.is_some()) => format!("{worst} All groups answer."),
             _ => format!("{worst} All groups have a majority."),
         };
+
         // Without a leader, nobody knows which replicas are current.
         let may_fail =
             self.groups.iter().map(|group| group.leader.map_or(0, |_| group.spare())).min().unwrap_or(0).unsigned_abs();
@@ -82,7 +85,7 @@ mod tests {
     use crate::node::cluster::meta::Topology;
     use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, NodeCalls, Vitals};
     use crate::node::ops::monitor::view::Disk;
-    use crate::node::ops::report::Finding;
+    use crate::node::ops::report::{Finding, FindingKind};
     use crate::storage::DiskTrouble;
 
     fn key(id: char) -> NodeKey {
@@ -176,12 +179,13 @@ mod tests {
     fn failing_calls_take_the_headline_from_a_pause() {
         let topology = topology();
         let mut survey = survey(&topology, "abcde", "", |_| {});
-        survey.controls.push(Finding { status: Status::Degraded, text: "Paused.".to_owned(), remedy: String::new() });
+        survey.controls.push(Finding::new(FindingKind::Paused, Status::Degraded, "Paused.", String::new()));
         let calls = vec![NodeCalls { latest: [(10, 10); 3], ..NodeCalls::default() }];
         survey.vitals.get_mut(&key('a')).unwrap().concerns = Some(Concerns { calls, ..Concerns::default() });
         let health = survey.health(StuckCount::default());
+        assert_eq!(health.findings[0].kind, FindingKind::CallsFailing);
         assert!(health.headline.starts_with("100 % of the calls"), "{health}");
-        assert_eq!(health.findings[1].text, "Paused.");
+        assert_eq!(health.findings[1].kind, FindingKind::Paused);
     }
 
     #[test]

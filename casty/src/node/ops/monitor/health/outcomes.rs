@@ -2,7 +2,7 @@
 
 use super::survey::Survey;
 use crate::base::label;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Survey<'_> {
     /// Returns a finding for each flow that has lost outcomes.
@@ -25,7 +25,7 @@ impl Survey<'_> {
 
             let first = if loss.is_on_disk { "Enlarge the fullest disk" } else { "Give all nodes a `data_dir`" };
             let remedy = format!("{first}, shorten the flow's `keep`, or return smaller values from it.");
-            findings.push(Finding { status, text, remedy });
+            findings.push(Finding::new(FindingKind::OutcomesLost, status, text, remedy));
         }
         findings
     }

@@ -6,7 +6,7 @@ use super::survey::Survey;
 use crate::base::NodeKey;
 use crate::node::ops::monitor::protocol::vitals::SlowLink;
 use crate::node::ops::report::words::form;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Survey<'_> {
     /// Returns findings that name each slow link once, under the end that has more of them.
@@ -27,21 +27,23 @@ impl Survey<'_> {
             let own: Vec<_> = links.extract_if(.., |link| touches(node, link)).collect();
             let Some(millis) = own.iter().map(|(_, link)| u64::from(link.round_trip_ms)).max() else { continue };
             let peers = self.nodes(|peer| peer != node && own.iter().any(|link| touches(peer, link)));
-            findings.push(Finding {
-                status: if own.iter().any(|(_, link)| link.is_avoided) { Status::Degraded } else { Status::Ok },
-                text: format!(
+            findings.push(Finding::new(
+                FindingKind::LinkSlow,
+                if own.iter().any(|(_, link)| link.is_avoided) { Status::Degraded } else { Status::Ok },
+                format!(
                     "{} has {} to {}.",
                     self.names([node], "and"),
                     form(peers.len(), "a slow link", "slow links"),
                     self.names(peers, "and")
                 ),
-                remedy: format!(
-                    "A round trip takes up to {millis} ms. Check the network and the load of these nodes. If they are that \
-                     far apart, set `election_timeout` to at least {} ms and `link_timeout` to at least {} ms on all nodes.",
+                format!(
+                    "A round trip takes up to {millis} ms. Check the network and the load of these nodes. If they \
+                     are that far apart, set `election_timeout` to at least {} ms and `link_timeout` to at least {} \
+                     ms on all nodes.",
                     3 * millis,
                     10 * millis
                 ),
-            });
+            ));
         }
         findings
     }

@@ -155,6 +155,7 @@ impl<'a> Survey<'a> {
                     }
                 }
             };
+
             let is_fit = |it: &Vitals| !it.is_stopping && !it.is_full && it.troubles.disk.is_none();
             standing.current.retain(|node| vitals.get(node).is_none_or(is_fit));
             for node in standing.voters().into_iter().filter(|node| lacks_machine(*node, id)) {
@@ -162,8 +163,10 @@ impl<'a> Survey<'a> {
                 standing.current.remove(&node);
                 standing.without_machine.insert(node);
             }
+            debug_assert!(standing.current.is_subset(&standing.answering), "a current replica answers");
             standing
         };
+
         let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
         let is_unused = |group: &Standing| {
             let may_run_elsewhere =
@@ -304,6 +307,7 @@ impl<'a> Survey<'a> {
                 format!("{name} could not link to {expired} again. Renew the expired certificates first."),
             );
         }
+
         // A node that only this one cannot reach may lead a group.
         let counts_on_it = |group: &&Standing| {
             group.answering.contains(&node) || !group.is_confirmed && group.voters().contains(&node)
@@ -319,7 +323,8 @@ impl<'a> Survey<'a> {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
                 _ if !disks.is_empty() => format!("Mend the disk of {disks} first."),
                 _ if stopped.iter().all(|group| !self.missed_by_machine(group).is_empty()) => format!(
-                    "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the node anyway.",
+                    "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the \
+                     node anyway.",
                     label(&self.machine(stopped[0].id))
                 ),
                 (_, names) if !names.is_empty() => format!("Wait for {names} to catch up."),
@@ -329,6 +334,7 @@ impl<'a> Survey<'a> {
             let (count, noun, ids) = (groups.len(), form(groups.len(), "group", "groups"), list(&groups, "and"));
             return refused(groups, format!("Stopping {name} would stop {count} {noun}: {ids}. {remedy}"));
         }
+
         // The nodes that remain may need each other for a majority.
         if let Some((from, to)) = self.cuts().into_iter().find(|(from, to)| *from != node && *to != node) {
             let from = self.names([from], "and");
@@ -338,12 +344,17 @@ impl<'a> Survey<'a> {
         let doubt = affected.iter().find_map(|group| match group.leader {
             None => Some(format!("Group {} has no leader. Try again in a moment.", group.id)),
             Some(leader) if self.older.contains(&leader) => Some(format!(
-                "{} leads group {} and runs casty 0.1.0, which does not report its replicas. Wait until each restarted node is ready instead.",
+                "{} leads group {} and runs casty 0.1.0, which does not report its replicas. Wait until each \
+                 restarted node is ready instead.",
                 self.names([leader], "and"),
                 group.id
             )),
-            Some(_) if !group.is_confirmed => Some(format!("The leader of group {} has not answered. Try again.", group.id)),
-            Some(_) if group.voters.len() > 1 => Some(format!("The voters of group {} are changing. Try again in a moment.", group.id)),
+            Some(_) if !group.is_confirmed => {
+                Some(format!("The leader of group {} has not answered. Try again.", group.id))
+            }
+            Some(_) if group.voters.len() > 1 => {
+                Some(format!("The voters of group {} are changing. Try again in a moment.", group.id))
+            }
             Some(_) => None,
         });
         match doubt.map(|reason| (Vec::new(), reason)).or_else(|| self.depends_on_program(node)) {
@@ -366,9 +377,11 @@ impl<'a> Survey<'a> {
         if let Some(group) = self.unused.iter().find(|group| group.voters().contains(&node)) {
             let name = argument(self.machine(group.id));
             return Some(format!(
-                "it has a vote in a state machine that no program starts; start that again, or run `casty remove-machine {name}` first"
+                "it has a vote in a state machine that no program starts; start that again, or run `casty \
+                 remove-machine {name}` first"
             ));
         }
+
         let depends = |group: &&Standing| {
             (group.id == GroupId::META || group.voters().contains(&node))
                 && group.surplus(&group.answering, Some(node)) < 0

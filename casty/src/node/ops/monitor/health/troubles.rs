@@ -3,11 +3,12 @@
 use super::survey::{Standing, Survey};
 use crate::base::NodeKey;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
-use crate::node::ops::report::Finding;
 use crate::node::ops::report::Status::{Degraded, Unavailable};
+use crate::node::ops::report::{Finding, FindingKind};
 use crate::storage::DiskTrouble;
 
-const CHECK_DISK: &str = "Check the disk and its volume. Stop no other node meanwhile. If it does not recover, stop this node and replace it.";
+const CHECK_DISK: &str = "Check the disk and its volume. Stop no other node meanwhile. If it does not recover, stop \
+                          this node and replace it.";
 
 impl Vitals {
     /// Returns whether links of the node may be missing for a reason that has its own finding, or ends by itself.
@@ -32,12 +33,14 @@ impl Survey<'_> {
         let status = if self.groups.iter().any(is_held_up) { Unavailable } else { Degraded };
         let findings = [
             self.finding(
+                FindingKind::DiskHangs,
                 status,
                 &with(DiskTrouble::Hangs),
                 ["has a disk that hangs", "have disks that hang"],
                 CHECK_DISK,
             ),
             self.finding(
+                FindingKind::DiskSlow,
                 Degraded,
                 &with(DiskTrouble::IsVerySlow),
                 ["has a very slow disk", "have very slow disks"],
@@ -70,14 +73,17 @@ impl Survey<'_> {
 
     /// Returns a finding for each node that cannot reach running nodes.
     pub(super) fn cut_findings(&self) -> Vec<Finding> {
-        let finding = |cuts: &[(NodeKey, NodeKey)]| Finding {
-            status: Degraded,
-            text: format!(
-                "{} cannot reach {}.",
-                self.names([cuts[0].0], "and"),
-                self.names(cuts.iter().map(|(_, to)| *to), "or")
-            ),
-            remedy: "Check the network and the firewalls between these nodes. Stop no other node meanwhile.".to_owned(),
+        let finding = |cuts: &[(NodeKey, NodeKey)]| {
+            Finding::new(
+                FindingKind::LinkCut,
+                Degraded,
+                format!(
+                    "{} cannot reach {}.",
+                    self.names([cuts[0].0], "and"),
+                    self.names(cuts.iter().map(|(_, to)| *to), "or")
+                ),
+                "Check the network and the firewalls between these nodes. Stop no other node meanwhile.",
+            )
         };
         let mut cuts = self.cuts();
         // These have a finding that names the cause.

@@ -8,7 +8,7 @@ use super::Archiving;
 use crate::base::{Level, line};
 use crate::node::cluster::meta::archive::{Archived, GapCause};
 use crate::node::ops::report::words::span;
-use crate::node::ops::report::{Finding, Status};
+use crate::node::ops::report::{Finding, FindingKind, Status};
 use crate::storage::archive::{Point, PointId, TimelineId, shown_time};
 
 /// The archive is late when its last point is this old, and as old as this many intervals.
@@ -139,8 +139,14 @@ impl Archiving {
         };
         if self.core.level() < Level::ARCHIVE {
             let remedy = "Upgrade all nodes, and let the level rise. Keep making backups until then.";
-            return vec![finding(Status::Ok, "The archive waits for the level of casty 0.1.3.", remedy)];
+            return vec![Finding::new(
+                FindingKind::ArchiveAwaitsUpgrade,
+                Status::Ok,
+                "The archive waits for the level of casty 0.1.3.",
+                remedy,
+            )];
         }
+
         let mut findings = Vec::new();
         let age_ms = self.age_ms(state.as_deref());
         let cause = troubles.and_then(ArchiverState::cause);
@@ -150,55 +156,92 @@ impl Archiving {
             let text = format!("The archive cannot restore the last {}.", span(age_ms / 1_000));
             let otherwise =
                 "It may be writing a base. Otherwise check its store, and the log of the node that leads group 0.";
-            findings.push(finding(Status::Degraded, text, said.as_deref().unwrap_or(otherwise)));
+            findings.push(Finding::new(
+                FindingKind::ArchiveLate,
+                Status::Degraded,
+                text,
+                said.as_deref().unwrap_or(otherwise),
+            ));
         } else if let Some(said) = said
             && cause != undeleted
         {
-            findings.push(finding(Status::Ok, "A job of the archive has failed, and is repeated.", said));
+            findings.push(Finding::new(
+                FindingKind::ArchiveRetrying,
+                Status::Ok,
+                "A job of the archive has failed, and is repeated.",
+                said,
+            ));
         }
+
         if let Some(error) = undeleted {
             let remedy = format!(
                 "Erased data may remain in it. Allow the nodes to list and delete. Its last error: {}.",
                 line(&error)
             );
-            findings.push(finding(Status::Degraded, "The archive cannot delete its old objects.", remedy));
+            findings.push(Finding::new(
+                FindingKind::ArchiveCannotDelete,
+                Status::Degraded,
+                "The archive cannot delete its old objects.",
+                remedy,
+            ));
         }
         findings.extend(state.iter().flat_map(|state| findings_of(state, self.now_ms())));
         findings
     }
 }
 
-fn finding(status: Status, text: impl Into<String>, remedy: impl Into<String>) -> Finding {
-    Finding { status, text: text.into(), remedy: remedy.into() }
-}
-
 fn findings_of(Archived { progress, verified }: &Archived, now_ms: u64) -> Vec<Finding> {
-    const START_OVER: &str = "If you have no copy of the object, run `casty archive point --base`, and then `casty archive drop --before` with that point.";
+    const START_OVER: &str = "If you have no copy of the object, run `casty archive point --base`, and then `casty \
+                              archive drop --before` with that point.";
     let mut findings = Vec::new();
     if let Some(object) = &progress.reach.missing {
         let remedy = format!("Let no rule of the store delete objects. It lacks {}. {START_OVER}", line(object));
-        findings.push(finding(Status::Degraded, "An object of the archive is missing.", remedy));
+        findings.push(Finding::new(
+            FindingKind::ArchiveObjectMissing,
+            Status::Degraded,
+            "An object of the archive is missing.",
+            remedy,
+        ));
     }
     if let Some(error) = &progress.reach.unreadable {
         let remedy = format!("Its error: {}. {START_OVER}", line(error));
-        findings.push(finding(Status::Degraded, "A base of the archive cannot be read.", remedy));
+        findings.push(Finding::new(
+            FindingKind::ArchiveBaseUnreadable,
+            Status::Degraded,
+            "A base of the archive cannot be read.",
+            remedy,
+        ));
     }
     if let Some(failure) = verified.as_ref().and_then(|verified| verified.failure.as_ref()) {
         let remedy = format!("Its error: {}. {START_OVER} Then run `casty archive verify` again.", line(failure));
-        findings.push(finding(Status::Degraded, "The archive has failed its verification.", remedy));
+        findings.push(Finding::new(
+            FindingKind::ArchiveVerificationFailed,
+            Status::Degraded,
+            "The archive has failed its verification.",
+            remedy,
+        ));
     }
+
     if progress.reach.has_clone {
-        let remedy = "Stop the machines that were cloned from this cluster. Nothing expires meanwhile. Make copies with `casty recover --as`.";
-        findings.push(finding(Status::Degraded, "A clone of this cluster writes into its archive.", remedy));
+        let remedy = "Stop the machines that were cloned from this cluster. Nothing expires meanwhile. Make copies \
+                      with `casty recover --as`.";
+        findings.push(Finding::new(
+            FindingKind::ArchiveClone,
+            Status::Degraded,
+            "A clone of this cluster writes into its archive.",
+            remedy,
+        ));
     }
     if let Some(base) = progress.base.filter(|base| now_ms.saturating_sub(base.point.time_ms) >= LATE_BASE_MS) {
         let text = format!("The archive has got no base since {}.", shown_time(base.point.time_ms));
-        findings.push(finding(
+        findings.push(Finding::new(
+            FindingKind::ArchiveBaseLate,
             Status::Degraded,
             text,
             "Run `casty archive point --base`. Nothing expires without new bases.",
         ));
     }
+
     if let Some((time_ms, cause)) = progress.gap {
         let is_alarming = cause == GapCause::Unreadable && now_ms.abs_diff(time_ms) < RECENT_MS;
         let remedy = match cause {
@@ -212,7 +255,12 @@ fn findings_of(Archived { progress, verified }: &Archived, now_ms: u64) -> Vec<F
         };
         if is_alarming || progress.reach.first.is_some_and(|first| first.time_ms < time_ms) {
             let text = format!("The archive has a gap before {}, because {cause}.", shown_time(time_ms));
-            findings.push(finding(if is_alarming { Status::Degraded } else { Status::Ok }, text, remedy));
+            findings.push(Finding::new(
+                FindingKind::ArchiveGap,
+                if is_alarming { Status::Degraded } else { Status::Ok },
+                text,
+                remedy,
+            ));
         }
     }
     findings
