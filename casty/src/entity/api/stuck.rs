@@ -14,10 +14,7 @@ use crate::entity::controls::Controls;
 use crate::entity::orders::{REPAIR, Repair};
 use crate::entity::scan::{Found, Wanted};
 use crate::entity::table::{OF_RUN, StuckCount, StuckRow};
-use crate::ledger::{RunKey, StoredMessage, time_of};
-
-/// The words in the reason of each run that waits for another entity. Advice follows after a semicolon.
-const AWAITS_ANSWER: &str = "it waits for the answer to ";
+use crate::ledger::{Refusal, RunKey, StoredMessage, time_of};
 
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](crate::entity::Entities::stuck) lists it. `Display` gives one line.
 ///
@@ -156,10 +153,9 @@ impl Stuck {
         };
         // The row does not say whom the run has called, and that entity may wait for a third one. So any pause may be the cause.
         if !controls.pauses.is_empty()
-            && let Some(start) = self.row.why.find(AWAITS_ANSWER)
-            && let Some(length) = self.row.why[start..].find("; ")
+            && let Some(length) = Refusal::length_of_wait(&self.row.why)
         {
-            self.row.why.truncate(start + length);
+            self.row.why.truncate(length);
             if !is_paused {
                 self.row.why += "; a pause may hold that answer until `casty resume`; `casty status` lists the pauses";
             }

@@ -15,6 +15,12 @@ impl Refusal {
         let fitting = candidates(sentence, &parts).find(|candidate| candidate.to_string() == sentence);
         fitting.or_else(|| of_earlier_release(sentence, &parts)).unwrap_or_else(|| Self::Other(sentence.to_owned()))
     }
+
+    /// If a stored cause says that a run waits for an answer, returns its length without the advice.
+    pub(crate) fn length_of_wait(cause: &str) -> Option<usize> {
+        let start = cause.find("it waits for the answer to ")?;
+        Some(start + cause[start..].find("; ")?)
+    }
 }
 
 /// The parts of a sentence that may be the fields of a refusal. A missing one is empty or 0.
@@ -158,5 +164,17 @@ mod tests {
         ] {
             assert_eq!(Refusal::from_sentence(sentence), Refusal::other(sentence));
         }
+    }
+
+    #[test]
+    fn each_wait_for_an_answer_is_recognised() {
+        use super::super::flows::FlowFault::{AwaitsAnswer, AwaitsTarget, AwaitsUndo, NoEntity};
+
+        let step = || "`Pay`".to_owned();
+        for wait in [AwaitsAnswer { step: step() }, AwaitsTarget { step: step() }, AwaitsUndo { step: step() }] {
+            let cause = wait.to_string();
+            assert!(cause[..Refusal::length_of_wait(&cause).unwrap()].ends_with("`Pay`"), "{cause}");
+        }
+        assert_eq!(Refusal::length_of_wait(&NoEntity.to_string()), None);
     }
 }
