@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use casty::cluster::Node;
-use casty::monitor::{Finding, Health, Status};
+use casty::monitor::{Finding, FindingKind, Health, Status};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::cluster::DEADLINE;
@@ -30,11 +30,30 @@ pub async fn health_with(node: &Node, condition: impl Fn(&Health) -> bool) -> He
     }
 }
 
-/// Waits until a node reports a finding with this status, whose text contains `text`. The health must be at least as bad.
-pub async fn finding(node: &Node, status: Status, text: &str) -> Finding {
-    let find = |health: &Health| {
-        health.findings.iter().find(|finding| finding.status == status && finding.text.contains(text)).cloned()
-    };
+/// Returns whether the health has a finding of this kind.
+pub fn has(health: &Health, kind: FindingKind) -> bool {
+    health.findings.iter().any(|finding| finding.kind == kind)
+}
+
+fn is_about(finding: &Finding, kind: FindingKind, details: &[&str]) -> bool {
+    finding.kind == kind && details.iter().all(|detail| finding.text.contains(detail))
+}
+
+/// Asserts that a finding has this kind, and that its text mentions all these names, figures or causes.
+#[track_caller]
+pub fn assert_is_about(finding: &Finding, kind: FindingKind, details: &[&str]) {
+    assert!(is_about(finding, kind, details), "{finding:?} is no {kind:?} about {details:?}");
+}
+
+/// Waits until a node reports a finding with this status and kind. The health must be at least as bad.
+pub async fn finding(node: &Node, status: Status, kind: FindingKind) -> Finding {
+    finding_about(node, status, kind, &[]).await
+}
+
+/// Works like [`finding`], for one whose text mentions all these names, figures or causes.
+pub async fn finding_about(node: &Node, status: Status, kind: FindingKind, details: &[&str]) -> Finding {
+    let fits = |finding: &&Finding| finding.status == status && is_about(finding, kind, details);
+    let find = |health: &Health| health.findings.iter().find(fits).cloned();
     let health = health_with(node, |health| find(health).is_some()).await;
     assert!(health.status >= status, "{health:#?}");
     find(&health).expect("the finding")
@@ -42,6 +61,6 @@ pub async fn finding(node: &Node, status: Status, text: &str) -> Finding {
 
 /// Waits until a node reports `ok`, without any note. The disk of the machine that runs the test may be almost full.
 pub async fn all_is_well(node: &Node) {
-    let is_of_machine = |finding: &Finding| finding.text.contains("over 90 % full");
+    let is_of_machine = |finding: &Finding| finding.kind == FindingKind::DiskAlmostFull;
     health_with(node, |health| health.status == Status::Ok && health.findings.iter().all(is_of_machine)).await;
 }

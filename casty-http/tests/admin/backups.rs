@@ -124,7 +124,7 @@ async fn a_download_counts_and_displaces_older_backups_only_when_its_copy_is_con
     let old = "2020-01-01T02-00-00Z";
     node.backup_cluster(folder.join(old)).await.unwrap();
     desk.admin.backups(&folder, NonZeroUsize::new(1));
-    let has_failed = |report: &Value| report["health"]["findings"][0]["text"] == "The last backup has failed.";
+    let has_failed = |report: &Value| report["health"]["findings"][0]["kind"] == "backup_failed";
     for _ in 0..2 {
         let (receipt, answer) = begin_download(&desk).await;
         drop(answer);

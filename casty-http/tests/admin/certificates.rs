@@ -23,16 +23,22 @@ async fn a_certificate_that_expires_is_a_finding_until_it_is_renewed_or_its_serv
         params.not_after = end.into();
         fs::write(&cert_file, params.self_signed(&key).unwrap().pem()).unwrap();
     };
-    let says = |text| move |report: &Value| report["health"]["headline"].as_str().unwrap().starts_with(text);
+    let finds = |kind: &'static str| {
+        move |report: &Value| {
+            report["health"]["status"] == "degraded" && report["health"]["findings"][0]["kind"] == kind
+        }
+    };
+    let is_ok = |report: &Value| report["health"]["status"] == "ok";
 
     issue(SystemTime::now() + 13 * DAY);
     let server = Server::bind("127.0.0.1:0").await.unwrap().tls(&cert_file, &key_file).unwrap();
     let serving = tokio::spawn(server.report_to(node.monitor()).serve(desk.admin.clone(), std::future::pending()));
-    desk.until("cluster", says("node-1 has a certificate of HTTPS that expires in 1")).await;
+    let report = desk.until("cluster", finds("https_certificate_expiring")).await;
+    assert!(report["health"]["headline"].as_str().unwrap().contains(" in 1"), "{report}");
     issue(SystemTime::now() + 15 * DAY);
-    desk.until("cluster", says("The only node is up")).await;
+    desk.until("cluster", is_ok).await;
     issue(SystemTime::now() - DAY);
-    desk.until("cluster", says("node-1 has a certificate of HTTPS that has expired")).await;
+    desk.until("cluster", finds("https_certificate_expired")).await;
     serving.abort();
-    desk.until("cluster", says("The only node is up")).await;
+    desk.until("cluster", is_ok).await;
 }

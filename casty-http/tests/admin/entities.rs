@@ -152,10 +152,7 @@ async fn stuck_work_is_listed_retried_and_discarded() {
     }
     let [kept, dropped] = stuck(&desk, ["kept", "dropped"]).await;
     let report = desk.get("cluster").await.json();
-    assert_eq!(
-        (&report["stuck"], &report["health"]["findings"][0]["text"]),
-        (&json!(2), &json!("2 reminders, posts or flows are stuck."))
-    );
+    assert_eq!((&report["stuck"], &report["health"]["findings"][0]["kind"]), (&json!(2), &json!("stuck_work")));
     let entity = desk.get(ANN).await.json();
     assert!(entity["stuck"][1]["reason"].as_str().unwrap().contains("the audit is broken"), "{entity}");
 

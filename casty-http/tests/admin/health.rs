@@ -83,8 +83,8 @@ async fn the_report_follows_crashes_and_a_return() {
     let unknown = "unknown | This node reaches 1 of 3 nodes and cannot judge the cluster. | Ask another node.";
     let report = desk.until("cluster", |report| sentence(report) == unknown).await;
     assert_eq!(
-        (&report["health"]["findings"][0]["text"], &report["groups"][1]["spare"]),
-        (&json!("node-2 and node-3 are unreachable."), &json!(-1))
+        (&report["health"]["findings"][0]["kind"], &report["groups"][1]["spare"]),
+        (&json!("node_unreachable"), &json!(-1))
     );
     assert_eq!(desk.get("entity?type=account&id=ann-1").await.status, 503);
 }
@@ -101,7 +101,10 @@ async fn an_older_node_has_no_details_and_only_a_program_that_waits_for_it_leave
     };
     let report = desk.until("cluster", has_settled).await;
     assert!(report["nodes"][2]["details"].is_null() && report["health"]["may_fail"] == 1, "{report}");
-    assert_eq!(report["health"]["findings"][0]["text"], "node-3 runs casty 0.1.0, which sends no figures.");
+    // A cluster that has just started may have other notes too.
+    let findings = report["health"]["findings"].as_array().unwrap();
+    let older = findings.iter().find(|finding| finding["kind"] == "mixed_releases").unwrap();
+    assert!(older["text"].as_str().unwrap().starts_with("node-3 "), "{older}");
     assert!(report["nodes"][1]["stop"]["reason"].as_str().unwrap().contains("runs casty 0.1.0"), "{report}");
 
     for node in ["node-2", "node-3"] {

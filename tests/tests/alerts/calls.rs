@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::cluster::{DEADLINE, NEWEST_LEVEL, eventually};
-use casty_tests::health::finding;
+use casty_tests::health::finding_about;
 use futures_util::future::join_all;
 use tokio::time::{interval, sleep};
 
@@ -115,7 +115,9 @@ async fn panics_for_a_client_are_a_finding_and_each_node_names_the_entities() {
         tills.entity("ann").add(13).await.unwrap_err();
         tills.entity("sound").add(1).await.unwrap();
     }
-    let found = finding(paused.cluster.node(1), Status::Degraded, "of the calls of `tills::Add` to `till` fail").await;
+    let found =
+        finding_about(paused.cluster.node(1), Status::Degraded, FindingKind::CallsFailing, &["`tills::Add`", "`till`"])
+            .await;
     assert!(found.remedy.contains("`casty top`"), "{found:?}");
     sleep(REPORTED_AFTER).await;
     for (_, node) in paused.cluster.live() {

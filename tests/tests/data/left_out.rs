@@ -9,18 +9,18 @@ use std::time::Duration;
 use casty::cluster::{Client, ClientConfig, Tls};
 use casty::data::{LookUp, SortKey};
 use casty::durable::ScanError;
-use casty::monitor::{Health, Status};
+use casty::monitor::{FindingKind, Health, Status};
 use casty::prelude::*;
 use casty::testkit::TestCluster;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, NEWEST_LEVEL};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::{finding, health_with};
+use casty_tests::health::{finding_about, has, health_with};
 use tokio::time::timeout;
 
 use self::fixture::second::Page;
 use self::fixture::{Remove, Rename, Tag, Visit, first, second, third};
 
-const FINDING: &str = "The index `title` of `page` lacks entities";
+const INDEX: &str = "`title` of `page`";
 
 fn title(bytes: usize) -> Rename {
     Rename("a".repeat(bytes))
@@ -66,9 +66,10 @@ async fn one_long_value_keeps_one_entity_out_of_one_index_until_it_is_repaired()
     let error = pages.index(Page::BY_TITLE).all().await.unwrap_err().to_string();
     assert!(error.contains("`7`") && error.contains("`partial()`"), "{error}");
 
-    finding(cluster.node(), Status::Degraded, FINDING).await;
+    finding_about(cluster.node(), Status::Degraded, FindingKind::IndexLacksEntities, &[INDEX]).await;
     let report = cluster.node().monitor().cluster().await;
     assert!(!serde_json::to_string(&*report).unwrap().contains("`7`"));
+    assert!(!format!("{report:?}").contains("`7`"));
     assert!(serde_json::to_string(&report.with_ids()).unwrap().contains("`7`"));
 
     cluster.restart().await;
@@ -118,14 +119,14 @@ async fn a_migration_that_makes_a_value_too_long_leaves_its_entity_out() {
 }
 
 async fn finding_ends(node: &Node) {
-    health_with(node, |health: &Health| !health.findings.iter().any(|finding| finding.text.contains(FINDING))).await;
+    health_with(node, |health: &Health| !has(health, FindingKind::IndexLacksEntities)).await;
 }
 
 #[tokio::test]
 async fn a_rollback_ends_the_finding_and_the_next_deploy_sees_the_writes_between() {
     let (cluster, pages) = start(NEWEST_LEVEL).await;
     cluster.deploy(second::program()).await.unwrap();
-    finding(cluster.node(), Status::Degraded, FINDING).await;
+    finding_about(cluster.node(), Status::Degraded, FindingKind::IndexLacksEntities, &[INDEX]).await;
     cluster.deploy(first::program()).await.unwrap();
     finding_ends(cluster.node()).await;
     assert_eq!(found(|| pages.index(Page::BY_VISITS)).await, "20");
@@ -163,7 +164,7 @@ async fn a_client_and_the_status_follow_the_entity_of_the_fixture_through_splits
     cluster.split(parent.0, 1).await;
     assert_eq!(titles(&pages).await, r#"1 without ["long"]"#);
     assert_ne!(group().await, parent);
-    finding(cluster.node(0), Status::Degraded, FINDING).await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::IndexLacksEntities, &[INDEX]).await;
 
     pages.ask("long", Remove).await.unwrap();
     assert_eq!(titles(&pages).await, "1");

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use casty::data::Map;
 use casty::durable::ScanError;
-use casty::monitor::{JsonLines, Status};
+use casty::monitor::{FindingKind, JsonLines, Status};
 use casty::prelude::*;
 use casty::state::OldState;
 use casty::testkit::{Program, TestCluster};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, ready};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::finding;
+use casty_tests::health::finding_about;
 use tokio::time::timeout;
 
 use crate::library::swept;
@@ -205,7 +205,7 @@ async fn an_entity_that_cannot_be_migrated_holds_up_the_index_and_is_named() {
     cluster.deploy(failing::program()).await.unwrap();
     let error = players.index(mapped::Player::BY_RANK).count().await.unwrap_err().to_string();
     assert!(error.contains("`p13`") && error.contains("13 is unlucky"), "{error}");
-    finding(cluster.node(), Status::Degraded, "An index of `player` cannot be built.").await;
+    finding_about(cluster.node(), Status::Degraded, FindingKind::IndexFailed, &["`player`"]).await;
 }
 
 #[tokio::test]

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
-use casty::monitor::{CanaryGoal, CanaryReport, CanaryVerdict, Monitor, MonitorError, Status};
+use casty::monitor::{CanaryGoal, CanaryReport, CanaryVerdict, FindingKind, Monitor, MonitorError, Status};
 use casty::prelude::*;
 use casty::testkit::Program;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, insecure, node, ready};
+use casty_tests::health::assert_is_about;
 use tokio::time::sleep;
 
 use crate::bank::*;
@@ -91,7 +92,7 @@ async fn a_release_in_which_each_write_panics_is_found_on_its_first_node() {
     let report = rollout.monitor().cluster().await;
     assert_eq!(report.nodes.iter().map(|node| node.build.as_deref().unwrap()).collect::<Vec<_>>(), ["v1", "v1", "v2"]);
     assert_eq!(report.health.status, Status::Ok);
-    assert_eq!(report.health.findings[0].text, "node-4 runs the new build v2, which leads only where no other can.");
+    assert_is_about(&report.health.findings[0], FindingKind::NewBuild, &["node-4", "build v2"]);
     assert!(matches!(rollout.monitor().check_canary(&CanaryGoal::default()).await, Err(MonitorError::Refused(_))));
 
     assert_eq!(rollout.monitor().start_canary(&canary, ONE).await.unwrap().leads, 1);
@@ -107,7 +108,11 @@ async fn a_release_in_which_each_write_panics_is_found_on_its_first_node() {
 
     rollout.replace(3, "v1", old::program()).await;
     rollout.replace(4, "v2", broken::program()).await;
-    assert!(rollout.monitor().cluster().await.health.findings[0].text.starts_with("node-6 runs the stopped build v2"));
+    assert_is_about(
+        &rollout.monitor().cluster().await.health.findings[0],
+        FindingKind::StoppedBuild,
+        &["node-6", "build v2"],
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use casty::monitor::{Status, Stop};
+use casty::monitor::{FindingKind, Status, Stop};
 use casty::storage::MemoryEntityStore;
 use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty::testkit::{Program, TestCluster};
 use casty_tests::cluster::{DEADLINE, eventually};
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding, finding_about, health_with};
 use tokio::time::Instant;
 
 use crate::bank::*;
@@ -35,7 +35,8 @@ async fn a_reversible_canary_is_a_note_and_may_stop() {
         accounts.ask(id, SetNote("kept".to_owned())).await.unwrap();
     }
     let node = bank.cluster.node(1);
-    finding(node, Status::Ok, "The nodes run the versions 1 and 2 of `account`. This deploy can be undone.").await;
+    finding_about(node, Status::Ok, FindingKind::MixedVersions, &["versions 1 and 2", "`account`", "can be undone."])
+        .await;
     health_with(node, |health| (health.status, health.may_fail) == (Status::Ok, Some(1))).await;
     let report = node.monitor().cluster().await;
     let programs: Vec<_> = report.nodes.iter().map(|node| node.program.clone().unwrap()).collect();
@@ -50,7 +51,7 @@ async fn a_reversible_canary_is_a_note_and_may_stop() {
 async fn a_one_way_canary_must_stay_once_it_has_run_an_entity() {
     let mut bank = Bank::start().await;
     bank.deploy(0, migrated::program()).await;
-    finding(bank.cluster.node(1), Status::Ok, "This deploy is one-way").await;
+    finding(bank.cluster.node(1), Status::Ok, FindingKind::OneWayDeploy).await;
     assert!(stop(&bank, 0, MAY_STOP).await.allowed, "it has stored nothing");
     let accounts = bank.accounts(1).await;
     for id in ids() {
@@ -69,8 +70,8 @@ async fn a_one_way_canary_must_stay_once_it_has_run_an_entity() {
 
     bank.deploy(0, old::program()).await;
     assert_ne!(bank.cluster.node(0).monitor().cluster().await.health.status, Status::Ok, "the first report");
-    let text = "24 entities of `account` are stored in version 2, and the nodes that could run them have version 1.";
-    finding(bank.cluster.node(1), Status::Unavailable, text).await;
+    let details = ["24 entities of `account`", "in version 2", "have version 1"];
+    finding_about(bank.cluster.node(1), Status::Unavailable, FindingKind::VersionWithoutNode, &details).await;
     assert!(accounts.ask("0", Deposit(1)).await.is_err());
 
     for node in [0, 2] {
@@ -97,7 +98,7 @@ async fn the_replicas_of_a_one_way_canary_move_only_to_updated_nodes() {
     };
     let is_refused = async {
         eventually(DEADLINE, "the canary has given up only the meta group", || groups_of_canary() == 3).await;
-        finding(bank.cluster.node(1), Status::Ok, "can run only on node-1").await;
+        finding_about(bank.cluster.node(1), Status::Ok, FindingKind::VersionOnOneNode, &["node-1"]).await;
         for id in ids().cycle().take(500) {
             accounts.ask(id, Deposit(1)).await.unwrap();
         }
@@ -117,7 +118,13 @@ async fn a_version_that_has_stored_nothing_makes_no_later_deploy_one_way() {
     let mut bank = Bank::start().await;
     bank.deploy(0, one_way::program()).await;
     bank.deploy(0, far_back::program()).await;
-    finding(bank.cluster.node(1), Status::Ok, "the versions 1 and 3 of `account`. This deploy can be undone.").await;
+    finding_about(
+        bank.cluster.node(1),
+        Status::Ok,
+        FindingKind::MixedVersions,
+        &["versions 1 and 3", "`account`", "can be undone."],
+    )
+    .await;
 }
 
 #[tokio::test]
@@ -132,7 +139,13 @@ async fn a_database_counts_the_entities_that_were_refused() {
             assert_eq!(accounts.ask(id, Deposit(1)).await.is_ok(), is_ok);
         }
     }
-    finding(cluster.node(), Status::Unavailable, "At least 2 entities of `account` are stored in version 2").await;
+    finding_about(
+        cluster.node(),
+        Status::Unavailable,
+        FindingKind::VersionWithoutNode,
+        &["At least 2 entities", "`account`", "version 2"],
+    )
+    .await;
     cluster.deploy(migrated::program()).await.unwrap();
     all_is_well(cluster.node()).await;
 }

@@ -5,14 +5,14 @@
 mod fixture;
 
 use casty::cluster::EntityTypeError;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty::state::{StateError, restore, save};
 use casty::storage::MemoryEntityStore;
 use casty::testkit::{Program, TestCluster};
 use casty_tests::cluster::{Cluster, Folders};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::finding;
+use casty_tests::health::finding_about;
 
 use crate::bank::*;
 
@@ -116,7 +116,13 @@ async fn below_level_2_each_version_is_one_way() {
     let account = cluster.entities(ACCOUNT).await.entity("ann");
     write_note_and_roll_back(&cluster, &account, "kept").await;
     assert!(account.ask(Deposit(1)).await.is_err());
-    finding(cluster.node(), Status::Unavailable, "1 entity of `account` is stored in version 2").await;
+    finding_about(
+        cluster.node(),
+        Status::Unavailable,
+        FindingKind::VersionWithoutNode,
+        &["1 entity", "`account`", "version 2"],
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use casty::contract::Reversibility::{self, OneWay, Reversible, TwoDeploys};
 use casty::durable::When;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty::state::OldState;
 use casty::testkit::{Program, TestCluster};
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding_about};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -184,7 +184,7 @@ async fn a_new_field_beside_events() {
     assert_eq!(test.change_with(&new).await.unwrap(), "2 1");
     assert_eq!(test.change_with(&old).await.unwrap(), "3");
     assert_eq!(test.change_with(&old).await.unwrap(), "4");
-    finding(test.cluster.node(), Status::Ok, "The events of 1 entity of `card` grow without a snapshot").await;
+    finding_about(test.cluster.node(), Status::Ok, FindingKind::EventsGrowing, &["1 entity", "`card`"]).await;
     assert_eq!(test.change_with(&new).await.unwrap(), "5 4", "the events of the older program count");
     all_is_well(test.cluster.node()).await;
 }
@@ -298,7 +298,7 @@ async fn a_new_entity_type() {
     card.ask(Change).await.unwrap();
     let test = Test { cluster, card };
     assert!(test.change_with(&old).await.is_err());
-    finding(test.cluster.node(), Status::Degraded, "No node runs the entity type `card`").await;
+    finding_about(test.cluster.node(), Status::Degraded, FindingKind::TypeWithoutNode, &["`card`"]).await;
     assert_eq!(test.change_with(&new).await.unwrap(), "2");
     all_is_well(test.cluster.node()).await;
 }

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use casty::cluster::{Client, ClientConfig, Tls};
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty::testkit::Program;
 use casty::testkit::sim::{Faults, Sim};
 use casty_tests::cluster::{DEADLINE, eventually};
+use casty_tests::health::finding_about;
 use tokio::time::{Instant, timeout};
 
 use crate::bank::*;
@@ -73,8 +75,8 @@ async fn reminders_that_wait_after_a_rollback_fire_when_one_node_has_their_handl
         accounts.ask(id, PlanNote(None, Duration::from_secs(3))).await.unwrap();
     }
     bank.deploy(0, old::program()).await;
-    let text = "Stored work waits, because `bank.Account` has no handler for `bank.SetNote` of version 1.";
-    casty_tests::health::finding(bank.cluster.node(1), casty::monitor::Status::Ok, text).await;
+    let details = ["`bank.Account`", "`bank.SetNote` of version 1"];
+    finding_about(bank.cluster.node(1), Status::Ok, FindingKind::HandlerMissing, &details).await;
     bank.deploy(2, handlers::program()).await;
     let accounts = bank.accounts(1).await;
     let until = Instant::now() + DEADLINE;

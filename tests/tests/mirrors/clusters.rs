@@ -3,9 +3,9 @@
 use casty::cluster::GroupId;
 use casty::cluster::Kind;
 use casty::mirror::{Change, MirrorState};
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::cluster::{Cluster, eventually};
-use casty_tests::health::finding;
+use casty_tests::health::{finding, finding_about};
 
 use crate::*;
 
@@ -125,7 +125,7 @@ async fn an_idle_mirror_notices_a_restored_sink_within_a_minute() {
     trio.book_all(1).await;
     trio.assert_rows(40).await;
     trio.sink.rows.restore(&backup);
-    finding(trio.cluster.node(trio.follower), Status::Degraded, "has stopped").await;
+    finding(trio.cluster.node(trio.follower), Status::Degraded, FindingKind::MirrorStopped).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,7 +137,7 @@ async fn changes_wait_for_a_program_with_the_mirror_and_a_hidden_field_leaves_af
     trio.mirrors[trio.leader].stop();
     trio.accounts.entity("ann").set(1).await.unwrap();
     report_with(node, |report| report.lag_ms > 60_000).await;
-    finding(node, Status::Degraded, "the program of a leader does not run it").await;
+    finding_about(node, Status::Degraded, FindingKind::MirrorBehind, &["the program of a leader"]).await;
 
     let deploy = async |number: usize| {
         trio.mirrors[number].stop();
@@ -148,7 +148,7 @@ async fn changes_wait_for_a_program_with_the_mirror_and_a_hidden_field_leaves_af
     deploy(trio.follower).await;
     assert!(timeout(DEADLINE, trio.mirrors[trio.follower].caught_up()).await.is_err(), "the leader sends other rows");
     deploy(trio.leader).await;
-    finding(node, Status::Ok, "needs a new copy").await;
+    finding_about(node, Status::Ok, FindingKind::MirrorCopying, &["new copy"]).await;
     assert!(timeout(DEADLINE, trio.mirrors[0].caught_up()).await.is_err());
     assert_eq!(trio.sink.rows.rows(), 41);
     for number in (0..3).filter(|number| *number != trio.leader) {
@@ -164,7 +164,7 @@ async fn a_mirror_writes_no_log_entry_below_its_level() {
     let (accounts, mirror) = start(cluster.node(0), MemorySink::new()).await;
     accounts.entity("ann").set(1).await.unwrap();
     let before = cluster.status(0, GROUP).last_index;
-    finding(cluster.node(0), Status::Ok, "has not reached the level").await;
+    finding_about(cluster.node(0), Status::Ok, FindingKind::MirrorWaiting, &["level"]).await;
     assert!(mirror.retire().await.unwrap_err().to_string().contains("the level"));
     assert_eq!(cluster.status(0, GROUP).last_index, before);
     assert!(!report_with(cluster.node(0), |report| report.state == MirrorState::Waiting).await.is_complete);

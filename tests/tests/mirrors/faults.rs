@@ -1,8 +1,8 @@
 //! A sink fails, hangs, refuses rows and goes back.
 
 use casty::mirror::{Batch, Change, MirrorState, SinkError, SinkFuture};
-use casty::monitor::Status;
-use casty_tests::health::finding;
+use casty::monitor::{FindingKind, Status};
+use casty_tests::health::finding_about;
 
 use crate::*;
 
@@ -44,7 +44,8 @@ async fn a_sink_that_has_lost_its_last_batch_is_left_alone_until_an_operator_cop
     assert!(matches!(caught_up(&stage.mirror).await, Err(MirrorError::Stopped { .. })));
     stage.accounts.entity("bob").set(1).await.unwrap();
     stage.cluster.advance(HOUR).await;
-    let stopped = finding(stage.cluster.node(), Status::Degraded, "has gone back in time").await;
+    let stopped =
+        finding_about(stage.cluster.node(), Status::Degraded, FindingKind::MirrorStopped, &["back in time"]).await;
     assert!(stopped.remedy.contains("casty mirror copy reports"));
     assert_eq!(stage.sink.rows.rows(), 0);
     stage.mirror.copy().await.unwrap();
@@ -129,7 +130,7 @@ async fn a_dead_sink_fills_only_the_backlog_and_then_gets_a_copy() {
     stage.accounts.entity("gone").erase().await.unwrap();
     stage.cluster.advance(2 * HOUR).await;
     stage.cluster.restart().await;
-    finding(node, Status::Degraded, "is 2 hours behind: the sink fails: it is down").await;
+    finding_about(node, Status::Degraded, FindingKind::MirrorBehind, &["2 hours", "it is down"]).await;
     let report = report_with(node, |report| report.state == MirrorState::Failing).await;
     assert!((20..30).contains(&report.waiting) && !report.is_complete, "{report:?}");
     stage.sink.set_down(false);
@@ -180,7 +181,7 @@ async fn a_sink_that_panics_is_a_finding() {
     let cluster = TestCluster::start().await;
     start(cluster.node(), Panics).await;
     cluster.advance(Duration::from_secs(61)).await;
-    finding(cluster.node(), Status::Degraded, "it has panicked").await;
+    finding_about(cluster.node(), Status::Degraded, FindingKind::MirrorWaiting, &["panicked"]).await;
 }
 
 #[tokio::test]
@@ -193,7 +194,7 @@ async fn a_batch_that_ends_each_leader_is_delayed() {
         caught = stage.sink.catch();
         stage.cluster.restart().await;
     }
-    finding(stage.cluster.node(), Status::Ok, "several leaders in a row").await;
+    finding_about(stage.cluster.node(), Status::Ok, FindingKind::MirrorWaiting, &["several leaders"]).await;
     caught.await.pass();
     stage.assert_catches_up().await;
 }
@@ -207,7 +208,7 @@ async fn a_refused_row_is_named_holds_no_other_back_and_is_tried_again() {
     assert_eq!(stage.sink.rows.rows(), 3);
     let row = stage.mirror.refused().await.unwrap().remove(0);
     assert_eq!((row.id.as_str(), row.entry.as_deref(), &*row.cause), ("ann", Some("lines[1]"), r"a constraint\nfails"));
-    finding(stage.cluster.node(), Status::Degraded, "lacks 1 refused row.").await;
+    finding_about(stage.cluster.node(), Status::Degraded, FindingKind::MirrorRefusedRows, &["1 refused"]).await;
     stage.sink.refuse(|_| false);
     stage.cluster.advance(HOUR).await;
     assert_equal(stage.cluster.node(), lines(), &stage.sink.rows).await;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use casty::monitor::{Health, Status};
+use casty::monitor::{FindingKind, Health, Status};
 use casty_tests::cluster::{Cluster, config, node, ready};
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding_about, health_with};
 
 use crate::certificates::Authority;
 
@@ -27,7 +27,7 @@ async fn cluster(ca: &Authority, lasting: Duration) -> Cluster {
 async fn a_certificate_that_expires_soon_is_renewed_without_a_restart() {
     let ca = Authority::new();
     let cluster = cluster(&ca, Duration::from_secs(3 * 86_400 + 600)).await;
-    finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that expires in 3 days").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::CertificateExpiring, &["node-3", "3 days"]).await;
     ca.node("node-3");
     all_is_well(cluster.node(0)).await;
 }
@@ -47,7 +47,7 @@ async fn a_node_may_not_stop_while_its_links_could_not_open_again() {
         provoke();
         let names_cause = |health: &Health| health.findings.iter().any(|finding| finding.remedy.contains(cause));
         health_with(cluster.node(0), names_cause).await;
-        finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that is not valid").await;
+        finding_about(cluster.node(0), Status::Degraded, FindingKind::CertificateInvalid, &["node-3"]).await;
         let stop = monitor.can_stop("node-3").await.unwrap();
         assert!(!stop.allowed && stop.reason.starts_with("node-3 could not start again"), "{stop:?}");
         if cause == "expired" {

@@ -91,10 +91,7 @@ async fn a_node_serves_through_its_delay_until_a_second_signal() {
     node.signal(Signal::TERM);
     eventually(async || (node.admin("GET /readyz", "").await.status == 503).then_some(())).await;
     call(api, "GET /show/hamlet/seats", &[], "").await.ok();
-    eventually(async || {
-        (node.report().await["health"]["findings"][0]["text"] == "node-0 is shutting down.").then_some(())
-    })
-    .await;
+    eventually(async || (node.report().await["health"]["findings"][0]["kind"] == "node_stopping").then_some(())).await;
     node.signal(Signal::INT);
     assert_eq!(node.exit_code().await, Some(1));
     node.log.after("error: stopped at once").await;

@@ -28,7 +28,7 @@ async fn a_store_that_hangs_degrades_the_status_and_causes_a_gap_only_when_the_l
         let node = cluster.node(0);
         store.set(Condition::Hangs);
         sleep(2 * MINUTE).await;
-        let late = finding(node, Status::Degraded, "cannot restore the last 2 minutes").await;
+        let late = finding_about(node, Status::Degraded, FindingKind::ArchiveLate, &["2 minutes"]).await;
         assert!(late.remedy.contains("has not answered"), "{late:?}");
         assert!(handle(node).point().await.unwrap_err().to_string().contains("has not answered"));
         let purse = purses(node).await.entity("ann");
@@ -61,7 +61,7 @@ async fn old_points_expire_with_their_base_and_a_missing_object_is_noticed() {
     point(node).await;
     store.remove(&lost);
     sleep(61 * MINUTE).await;
-    assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains(&lost));
+    assert!(finding(node, Status::Degraded, FindingKind::ArchiveObjectMissing).await.remedy.contains(&lost));
     let report = report_with(node, |report| report.age_ms <= 11_000 && report.gaps == 1).await;
     handle(node).unpack(report.last.unwrap().into()).await.unwrap();
 }
@@ -81,7 +81,7 @@ async fn the_next_archiver_continues_the_chain_unless_it_misses_the_last_point()
         let timeline = verify(&archive).await.unwrap().timeline;
         assert_eq!((timeline.bases, timeline.ranges.len()), (1, 1));
         if !is_shared {
-            finding(node, Status::Degraded, "objects were missing").await;
+            finding_about(node, Status::Degraded, FindingKind::ArchiveGap, &["missing"]).await;
             report_with(node, |report| report.first == Some(timeline.ranges[0].0)).await;
         }
     }
@@ -102,7 +102,7 @@ async fn a_leader_that_does_not_answer_stops_no_write_and_each_node_notices_the_
         assert!(begun.elapsed() < Duration::from_millis(50));
     }
     for (_, node) in cluster.live() {
-        finding(node, Status::Degraded, "cannot restore the last").await;
+        finding(node, Status::Degraded, FindingKind::ArchiveLate).await;
     }
 }
 
@@ -160,7 +160,12 @@ async fn a_failed_verification_degrades_the_status_until_one_succeeds() {
     let (cluster, _, archive) = start(1, 1 << 30).await;
     let node = cluster.node(0);
     handle(node).note_verification(Some("it is\ndamaged")).await.unwrap();
-    assert!(finding(node, Status::Degraded, "failed its verification").await.remedy.contains("it is\\ndamaged"));
+    assert!(
+        finding(node, Status::Degraded, FindingKind::ArchiveVerificationFailed)
+            .await
+            .remedy
+            .contains("it is\\ndamaged")
+    );
     sleep(MINUTE).await;
     assert_eq!(archive.list().await.unwrap()[0].bases, 2, "new points must not depend on the damage");
     handle(node).note_verification(None).await.unwrap();
@@ -175,7 +180,7 @@ async fn a_store_that_has_become_empty_is_noticed_before_the_next_point() {
     store.remove("");
     let next = point(cluster.node(0)).await;
     assert!(verify(&archive).await.unwrap().point.id >= next.id);
-    finding(cluster.node(0), Status::Degraded, "objects were missing").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::ArchiveGap, &["missing"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -189,7 +194,12 @@ async fn the_oldest_base_is_missed_until_its_points_are_dropped() {
         // It makes the archiver list the store.
         handle(node).note_verification(None).await.unwrap();
         sleep(MINUTE).await;
-        assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains("bases/000000000002"));
+        assert!(
+            finding(node, Status::Degraded, FindingKind::ArchiveObjectMissing)
+                .await
+                .remedy
+                .contains("bases/000000000002")
+        );
         assert!(handle(node).report().await.unwrap().beginnings[0].to_string().starts_with("2-"));
     }
     handle(node).drop_before(At::Latest).await.unwrap();
@@ -224,7 +234,12 @@ async fn a_deletion_that_keeps_failing_degrades_the_status() {
     handle(node).drop_before(base.into()).await.unwrap_err();
     sleep(4 * MINUTE).await;
     for (_, node) in cluster.live() {
-        assert!(finding(node, Status::Degraded, "cannot delete").await.remedy.contains("it deletes nothing"));
+        assert!(
+            finding(node, Status::Degraded, FindingKind::ArchiveCannotDelete)
+                .await
+                .remedy
+                .contains("it deletes nothing")
+        );
     }
     store.set(Condition::Works);
     handle(node).drop_before(base.into()).await.unwrap();
@@ -301,7 +316,7 @@ async fn the_archive_waits_for_its_level() {
     let archive = Arc::<MemoryStore>::default().archive(1 << 30);
     let cluster = Cluster::start_paused(3, |config| config.archive(archive.clone()).level_max(2)).await;
     sleep(MINUTE).await;
-    finding(cluster.node(0), Status::Ok, "waits for the level").await;
+    finding(cluster.node(0), Status::Ok, FindingKind::ArchiveAwaitsUpgrade).await;
     assert!(handle(cluster.node(0)).point().await.is_err() && archive.list().await.unwrap().is_empty());
 }
 
@@ -314,7 +329,7 @@ async fn a_cluster_that_has_lost_the_setting_expects_its_archive_until_that_is_r
     let old = point(cluster.node(0)).await;
     cluster.stop().await;
     cluster.start_again(&folders, [0]).await;
-    finding(cluster.node(0), Status::Ok, "lacks the setting").await;
+    finding(cluster.node(0), Status::Ok, FindingKind::ArchiveNotSet).await;
     handle(cluster.node(0)).retire().await.unwrap();
     all_is_well(cluster.node(0)).await;
 

@@ -12,9 +12,9 @@ use std::time::Duration;
 use casty::admin::Recover;
 use casty::archive::{Archive, ArchiveError, ArchiveReport, At, ClusterArchive, Point};
 use casty::cluster::{Entities, GroupId, Node};
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, insecure, node, ready};
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding, finding_about};
 use futures_util::future::join_all;
 use tempfile::TempDir;
 

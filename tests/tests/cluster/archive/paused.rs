@@ -37,7 +37,7 @@ async fn a_paused_restore_holds_all_types_and_keeps_the_earlier_pauses() {
     let purses = purses(&node).await;
     purses.entity("ann").pay("bob".to_owned()).await.unwrap();
     for name in ["purse", "held", "other"] {
-        finding(&node, Status::Degraded, &format!("work of `{name}` has been paused")).await;
+        finding_about(&node, Status::Degraded, FindingKind::Paused, &[&format!("`{name}`")]).await;
     }
     assert_eq!(purses.entity("bob").balance().await, Ok(0));
 

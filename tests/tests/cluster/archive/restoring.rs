@@ -236,7 +236,7 @@ async fn the_base_before_a_damaged_one_stays_and_restores_its_points() {
     let bases = files_in(folder.path()).into_iter().filter(|file| file.parent().unwrap().ends_with("bases"));
     fs::write(bases.max().unwrap(), "damaged").unwrap();
     handle(node).drop_before(damaged.into()).await.unwrap_err();
-    finding(node, Status::Degraded, "cannot be read").await;
+    finding(node, Status::Degraded, FindingKind::ArchiveBaseUnreadable).await;
     let (second, _folder) = restored(&archive, damaged).await;
     assert_eq!(balances(&second).await, [1; PURSES]);
 }

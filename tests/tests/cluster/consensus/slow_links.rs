@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use casty::GroupId;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually, insecure, node, ready};
@@ -76,7 +76,7 @@ impl Setup {
     /// Returns the findings of node 1 about slow links.
     async fn findings(&self) -> Vec<(Status, String)> {
         let report = self.cluster.node(1).monitor().cluster().await;
-        let findings = report.health.findings.iter().filter(|finding| finding.remedy.contains("`election_timeout`"));
+        let findings = report.health.findings.iter().filter(|finding| finding.kind == FindingKind::LinkSlow);
         findings.map(|finding| (finding.status, finding.text.clone())).collect()
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
 use casty::cluster::{Client, ClientConfig};
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
@@ -226,7 +226,7 @@ async fn a_node_whose_handlers_hold_all_threads_gives_up_its_groups_and_the_requ
         assert!(error.to_string().contains("on two nodes"), "{error}");
     }
     assert_eq!(HOLDING.load(Ordering::SeqCst), 4, "each request ran on two nodes");
-    finding(cluster.node(0), Status::Degraded, "blocked by handlers").await;
+    finding(cluster.node(0), Status::Degraded, FindingKind::NodeBlocked).await;
     *RELEASED.0.lock().unwrap() = true;
     RELEASED.1.notify_all();
     all_is_well(cluster.node(0)).await;

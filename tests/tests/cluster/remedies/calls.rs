@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use casty::data::Map;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::cluster::Cluster;
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding_about};
 use casty_tests::log::Log;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -90,7 +90,8 @@ async fn an_overloaded_entity_is_named_and_can_be_inspected() {
     let (cluster, pages) = start(|config| config.window(64)).await;
     pages[0].entity("quiet").upload(5_000).await.unwrap();
     let (callers, _) = overload(pages[0].entity("celebrity"));
-    let found = finding(cluster.node(1), Status::Degraded, "of the calls of `pages::Like` to `page` fail").await;
+    let found =
+        finding_about(cluster.node(1), Status::Degraded, FindingKind::CallsFailing, &["`pages::Like`", "`page`"]).await;
     assert!(found.remedy.contains("`casty top`"), "{found:?}");
 
     let monitor = cluster.node(0).monitor();
@@ -149,7 +150,9 @@ async fn panics_are_failures_of_their_message_and_errors_of_a_handler_are_not() 
     };
     let _refused = call(0, 0);
     let panicking = call(1, 13);
-    let found = finding(cluster.node(2), Status::Degraded, "% of the calls of `pages::Upload` to `page` fail").await;
+    let found =
+        finding_about(cluster.node(2), Status::Degraded, FindingKind::CallsFailing, &["`pages::Upload`", "`page`"])
+            .await;
     assert!(found.remedy.starts_with("The handler panics"), "{found:?}");
     let report = cluster.node(2).monitor().cluster().await;
     let [calls] = &report.calls[..] else { panic!("{:?}", report.calls) };

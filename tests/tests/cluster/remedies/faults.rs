@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use casty::cluster::{Listener, Net, Stream};
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty::testkit::Program;
 use casty_tests::cluster::{Cluster, insecure, node, ready};
 use casty_tests::fault::PORT;
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding, finding_about, has, health_with};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -79,9 +79,9 @@ async fn a_type_is_missed_when_its_last_node_is_gone_until_it_is_retired() {
     }
     let last = restart(&mut cluster, 2, without).await;
     for (_, node) in cluster.live() {
-        let found = finding(node, Status::Degraded, "No node runs the entity type `page`").await;
+        let found = finding_about(node, Status::Degraded, FindingKind::TypeWithoutNode, &["`page`"]).await;
         assert!(found.remedy.contains("does not have the actor") && found.remedy.contains("`retired_types`"));
-        finding(node, Status::Degraded, "No node runs the entity type `biller`").await;
+        finding_about(node, Status::Degraded, FindingKind::TypeWithoutNode, &["`biller`"]).await;
     }
     restart(&mut cluster, last, |config| without(config).retired_types(["page", "biller"])).await;
     for (_, node) in cluster.live() {
@@ -94,7 +94,7 @@ async fn a_retired_type_that_runs_gets_a_note() {
     let cluster = Cluster::start_paused(1, |config| config.retired_types(["page"])).await;
     all_is_well(cluster.node(0)).await;
     cluster.entities::<Page>("page").await;
-    finding(cluster.node(0), Status::Ok, "`page`, which is in `retired_types`").await;
+    finding_about(cluster.node(0), Status::Ok, FindingKind::RetiredTypeRuns, &["`page`"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -104,7 +104,7 @@ async fn a_singleton_whose_start_fails_or_hangs_is_reported_until_it_starts() {
         let cluster = Cluster::start_paused(3, |config| config.provide(Service(service.clone()))).await;
         cluster.node(0).singleton::<Biller>("biller").start().await.unwrap();
         for (_, node) in cluster.live() {
-            finding(node, Status::Degraded, "The singleton `biller` cannot start on node-").await;
+            finding_about(node, Status::Degraded, FindingKind::SingletonNotStarted, &["`biller`", "node-"]).await;
         }
         mode.send_replace(Mode::Works);
         all_is_well(cluster.node(0)).await;
@@ -122,7 +122,7 @@ async fn a_failed_backup_outlasts_a_rolling_restart_and_ends_with_a_good_one() {
         last = restart(&mut cluster, place, |config| config).await;
     }
     for (_, node) in cluster.live() {
-        let found = finding(node, Status::Degraded, "The last backup has failed").await;
+        let found = finding(node, Status::Degraded, FindingKind::BackupFailed).await;
         assert!(found.remedy.contains("node-1 reported") && found.remedy.contains("monday"), "{found:?}");
     }
     cluster.node(last).backup_cluster(folder.path().join("tuesday")).await.unwrap();
@@ -160,15 +160,14 @@ async fn a_node_whose_dns_fails_or_hangs_says_so() {
         let config = insecure(&format!("node-4:{PORT}")).node_id("node-4").seeds([cluster.node(0).address()]);
         let place = cluster.add(node(patient(config).net(net)).await);
         let node = cluster.node(place);
-        finding(node, Status::Unknown, "node-4 cannot look up node-1:").await;
+        finding_about(node, Status::Unknown, FindingKind::LookUpFailed, &["node-4", "node-1"]).await;
         mode.send_replace(Mode::Works);
         all_is_well(node).await;
 
         cluster.isolate(place);
-        finding(node, Status::Unknown, "node-1, node-2 and node-3 are unreachable").await;
+        finding_about(node, Status::Unknown, FindingKind::NodeUnreachable, &["node-1, node-2 and node-3"]).await;
         mode.send_replace(fault);
-        let health =
-            health_with(node, |health| health.findings.iter().all(|it| !it.text.contains("unreachable"))).await;
+        let health = health_with(node, |health| !has(health, FindingKind::NodeUnreachable)).await;
         assert!(health.findings[0].remedy.starts_with("Check the DNS of node-4"), "{health:?}");
         mode.send_replace(Mode::Works);
         cluster.network.heal();

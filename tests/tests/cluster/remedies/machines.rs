@@ -2,11 +2,11 @@
 
 use casty::GroupId;
 use casty::admin::{Recover, RecoverGroupError, inspect};
-use casty::monitor::{Finding, MonitorError, Status};
+use casty::monitor::{Finding, FindingKind, MonitorError, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding_about, health_with};
 
 use super::{add, patient};
 use crate::machines::store::{Names, names, put};
@@ -16,7 +16,10 @@ async fn the_first_node_with_a_new_machine_asks_for_the_next_one() {
     let cluster = Cluster::start_paused(3, |config| config).await;
     cluster.node(0).monitor().set_ready(false);
     let others = async {
-        let asks = |finding: &Finding| finding.remedy.contains("state machine `names`; deploy the next node");
+        let asks = |finding: &Finding| {
+            finding.kind == FindingKind::NodeStarting
+                && finding.remedy.contains("state machine `names`; deploy the next node")
+        };
         health_with(cluster.node(1), |health| health.findings.iter().any(asks)).await;
         assert!(cluster.node(1).monitor().can_stop("node-2").await.unwrap().allowed);
         names(&cluster, &[1, 2]).await
@@ -34,16 +37,16 @@ async fn a_machine_is_retired_node_by_node_and_then_removed() {
     all_is_well(cluster.node(0)).await;
 
     let steps = [
-        (Status::Degraded, "node-1 does not start the state machine `names`"),
-        (Status::Unavailable, "node-1 and node-2 do not start the state machine `names`"),
-        (Status::Degraded, "No program starts the state machine `names`"),
+        (Status::Degraded, FindingKind::MachineNotStarted, "node-1"),
+        (Status::Unavailable, FindingKind::MachineNotStarted, "node-1 and node-2"),
+        (Status::Degraded, FindingKind::MachineUnused, "`names`"),
     ];
-    for (number, (status, text)) in steps.into_iter().enumerate() {
+    for (number, (status, kind, subject)) in steps.into_iter().enumerate() {
         let refused = cluster.node(0).monitor().remove_machine("names").await;
         assert!(matches!(&refused, Err(MonitorError::Refused(why)) if why.contains("may still use it")), "{refused:?}");
         cluster.take(number).shutdown().await;
         cluster.start_again(&folders, [number]).await;
-        let found = finding(cluster.node(0), status, text).await;
+        let found = finding_about(cluster.node(0), status, kind, &[subject, "`names`"]).await;
         assert!(found.remedy.contains("`casty remove-machine names`"), "{found:?}");
     }
     cluster.node(0).monitor().remove_machine("names").await.unwrap();
@@ -69,7 +72,7 @@ async fn a_machine_that_no_program_starts_prevents_no_backup_and_keeps_its_state
     cluster.start_again(&folders, [0]).await;
     let accounts = cluster.entities::<Account>("account").await.remove(0);
     accounts.ask("alice", Deposit { amount: 5 }).await.unwrap();
-    finding(cluster.node(0), Status::Degraded, "No program starts the state machine `names`").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::MachineUnused, &["`names`"]).await;
 
     let (backup, compacted) =
         tokio::join!(cluster.node(0).backup_cluster(others.path(0)), cluster.node(0).compact_logs());
@@ -119,7 +122,7 @@ async fn a_machine_with_too_few_voters_is_named_and_not_removed_while_they_are_c
     let asked = cluster.node(2);
     let has_five_votes = || asked.placements().first().is_some_and(|meta| meta.settled && meta.replicas.len() == 5);
     eventually(DEADLINE, "the meta group has a majority without the first two nodes", has_five_votes).await;
-    finding(asked, Status::Degraded, "do not start the state machine `names`").await;
+    finding_about(asked, Status::Degraded, FindingKind::MachineNotStarted, &["`names`", " and "]).await;
 
     for inside in 0..2 {
         for outside in 2..5 {
@@ -127,7 +130,7 @@ async fn a_machine_with_too_few_voters_is_named_and_not_removed_while_they_are_c
             cluster.network.cut(outside, &cluster.node(inside).address());
         }
     }
-    finding(asked, Status::Degraded, "are unreachable").await;
+    finding_about(asked, Status::Degraded, FindingKind::NodeUnreachable, &[" and "]).await;
     let refused = asked.monitor().remove_machine("names").await;
     assert!(matches!(&refused, Err(MonitorError::Refused(why)) if why.contains("may still run it")), "{refused:?}");
     cluster.network.heal();
@@ -145,7 +148,7 @@ async fn a_machine_whose_replicas_have_ended_with_their_nodes_is_removed() {
         let new = add(&mut cluster, number + 1, |config| config).await;
         ready(cluster.node(new)).await;
     }
-    finding(cluster.node(3), Status::Degraded, "No program starts the state machine `names`").await;
+    finding_about(cluster.node(3), Status::Degraded, FindingKind::MachineUnused, &["`names`"]).await;
     cluster.node(3).monitor().remove_machine("names").await.unwrap();
     all_is_well(cluster.node(3)).await;
 }

@@ -2,10 +2,10 @@
 
 use casty::admin::recover_lost_groups;
 use casty::cluster::{Client, ClientConfig, Tls};
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, Folders};
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding, finding_about, health_with};
 
 /// Does what the command in a remedy does. Returns the number of groups that it has continued.
 async fn follow(remedy: &str) -> usize {
@@ -28,7 +28,7 @@ async fn stopped_nodes_are_started_again() {
         cluster.crash(number);
     }
     let asked = cluster.other_than(&stopped);
-    let lost = finding(cluster.node(asked), Status::Unavailable, "no majority").await;
+    let lost = finding(cluster.node(asked), Status::Unavailable, FindingKind::NoMajority).await;
     assert!(lost.remedy.starts_with("Start the stopped nodes"), "{lost:?}");
     cluster.start_again(&folders, stopped).await;
     all_is_well(cluster.node(asked)).await;
@@ -45,9 +45,10 @@ async fn the_last_of_three_nodes_names_the_command_that_continues_all_groups() {
     cluster.quiet().await;
     cluster.crash(1);
     cluster.crash(2);
-    let alone = finding(cluster.node(0), Status::Unknown, "node-2 and node-3 are unreachable").await;
+    let alone =
+        finding_about(cluster.node(0), Status::Unknown, FindingKind::NodeUnreachable, &["node-2 and node-3"]).await;
     assert_eq!(follow(&alone.remedy).await, 5);
-    finding(cluster.node(0), Status::Degraded, "The cluster has 1 of the 3 nodes").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::TooFewNodes, &["1 of the 3"]).await;
     let empty = Folders::new(3);
     cluster.start_again(&empty, [1, 2]).await;
     all_is_well(cluster.node(0)).await;
@@ -66,12 +67,12 @@ async fn empty_replacements_and_the_survivor_name_the_same_command() {
     let empty = Folders::new(3);
     cluster.begin_restart(&empty, [1, 2]).await;
 
-    finding(cluster.node(0), Status::Degraded, "node-2 and node-3 have returned without their data").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeLostData, &["node-2 and node-3"]).await;
     let health = health_with(cluster.node(0), |health| health.headline == "4 of 4 groups have no majority.").await;
     let command = format!("`casty recover --running {} --cluster casty --insecure`", cluster.node(0).address());
     assert_eq!(health.status, Status::Unavailable);
     assert_eq!(health.advice, format!("Their replicas are gone. Run {command}."));
-    let stalled = finding(cluster.node(1), Status::Unknown, "The cluster of node-1 has no leader").await;
+    let stalled = finding_about(cluster.node(1), Status::Unknown, FindingKind::NoLeader, &["node-1"]).await;
     assert!(stalled.remedy.contains(&command), "{stalled:?}");
 
     let client = Client::connect(ClientConfig::new([cluster.node(1).address()]).tls(Tls::insecure())).await.unwrap();

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use casty::cluster::GroupPlacement;
-use casty::monitor::{Health, MonitorError, ReplicaState, Status};
+use casty::monitor::{FindingKind, Health, MonitorError, ReplicaState, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding, finding_about, health_with};
 use tokio::time::timeout;
 
 use super::{add, patient};
@@ -28,11 +28,11 @@ async fn a_dead_node_is_removed_and_the_cluster_asks_for_another_one() {
     assert!(matches!(monitor.remove_node("node-9").await, Err(MonitorError::NotFound(_))));
 
     cluster.crash(2);
-    let dead = finding(cluster.node(0), Status::Degraded, "node-3 is unreachable").await;
+    let dead = finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeUnreachable, &["node-3"]).await;
     assert!(dead.remedy.contains("`casty remove node-3`"), "{dead:?}");
     health_with(cluster.node(0), |health| health.headline.ends_with("All groups answer.")).await;
     monitor.remove_node("node-3").await.unwrap();
-    finding(cluster.node(0), Status::Degraded, "The cluster has 2 of the 3 nodes").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::TooFewNodes, &["2 of the 3"]).await;
 
     add(&mut cluster, 4, |config| config).await;
     all_is_well(cluster.node(0)).await;
@@ -52,14 +52,14 @@ async fn a_node_is_not_removed_while_another_one_hears_it_or_a_group_depends_on_
     for (from, to) in [(asked, second), (second, asked)] {
         cluster.network.cut(from, &cluster.node(to).address());
     }
-    finding(cluster.node(asked), Status::Degraded, "is unreachable").await;
+    finding(cluster.node(asked), Status::Degraded, FindingKind::NodeUnreachable).await;
     assert!(refusal(cluster.node(asked).monitor().remove_node(&name(second)).await).contains("it answers"));
     cluster.network.heal();
     all_is_well(cluster.node(asked)).await;
 
     cluster.crash(second);
     cluster.crash(third);
-    finding(cluster.node(asked), Status::Degraded, "are unreachable").await;
+    finding_about(cluster.node(asked), Status::Degraded, FindingKind::NodeUnreachable, &[" and "]).await;
     let why = refusal(cluster.node(asked).monitor().remove_node(&name(second)).await);
     assert!(why.contains("no majority without it") && why.contains("casty recover --running"), "{why}");
 }
@@ -68,7 +68,7 @@ async fn a_node_is_not_removed_while_another_one_hears_it_or_a_group_depends_on_
 async fn a_spare_takes_the_replicas_of_a_dead_node_and_no_others() {
     let mut cluster = Cluster::start_paused(3, patient).await;
     cluster.crash(2);
-    finding(cluster.node(0), Status::Degraded, "node-3 is unreachable").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeUnreachable, &["node-3"]).await;
     add(&mut cluster, 4, |config| config).await;
     let has_spare = |at: &&GroupPlacement| at.settled && at.replicas.contains(&"node-4".into());
     let placements = || cluster.node(0).placements();
@@ -89,7 +89,7 @@ async fn a_leave_below_three_nodes_warns_and_degrades_the_cluster() {
     let expected = "Without node-3, groups have 2 instead of 3 replicas, and no node may fail. Start another node.";
     assert_eq!(warning(&cluster).await.as_deref(), Some(expected));
     cluster.take(2).leave().await.unwrap();
-    finding(cluster.node(0), Status::Degraded, "The cluster has 2 of the 3 nodes").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::TooFewNodes, &["2 of the 3"]).await;
     for number in [3, 4] {
         let added = add(&mut cluster, number, |config| config).await;
         ready(cluster.node(added)).await;
@@ -102,7 +102,7 @@ async fn a_leave_below_three_nodes_warns_and_degrades_the_cluster() {
 async fn a_node_counts_as_starting_until_its_program_is_ready() {
     let cluster = Cluster::start_paused(3, patient).await;
     cluster.node(2).monitor().set_ready(false);
-    let starting = finding(cluster.node(0), Status::Degraded, "node-3 is starting").await;
+    let starting = finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeStarting, &["node-3"]).await;
     assert_eq!(starting.remedy, "Wait for the program to become ready.");
     cluster.node(2).monitor().set_ready(true);
     all_is_well(cluster.node(0)).await;
@@ -112,7 +112,7 @@ async fn a_node_counts_as_starting_until_its_program_is_ready() {
 async fn a_node_whose_program_could_not_start_again_may_not_stop() {
     let cluster = Cluster::start_paused(3, patient).await;
     cluster.node(2).monitor().set_start_fault(Some("no\ntokens"));
-    finding(cluster.node(0), Status::Degraded, "node-3 could not start again").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeCannotRestart, &["node-3"]).await;
     let monitor = cluster.node(0).monitor();
     let stop = monitor.can_stop("node-3").await.unwrap();
     assert!(!stop.allowed && stop.reason.contains("tokens") && !stop.reason.contains('\n'), "{stop:?}");
@@ -126,9 +126,9 @@ async fn a_node_that_stops_is_started_again() {
     let folders = Folders::new(3);
     let mut cluster = Cluster::start_in(&folders).await;
     cluster.node(2).monitor().announce_stop();
-    finding(cluster.node(0), Status::Degraded, "node-3 is shutting down").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeStopping, &["node-3"]).await;
     cluster.take(2).shutdown().await;
-    finding(cluster.node(0), Status::Degraded, "node-3 is unreachable").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::NodeUnreachable, &["node-3"]).await;
     cluster.start_again(&folders, [2]).await;
     all_is_well(cluster.node(0)).await;
 }
@@ -154,10 +154,11 @@ async fn a_cut_between_two_nodes_is_a_finding_on_all_nodes_and_no_third_node_may
     assert!(cluster.node(0).is_leader(), "both ends of the cut follow it");
     cluster.network.cut(1, &cluster.node(2).address());
     for number in 0..3 {
-        let names_both =
-            |text: &str| text.contains("cannot reach") && text.contains("node-2") && text.contains("node-3");
+        let names_both = |text: &str| text.contains("node-2") && text.contains("node-3");
         let is_found = |health: &Health| {
-            health.findings.iter().any(|it| names_both(&it.text) || it.text.contains("is unreachable"))
+            health.findings.iter().any(|it| {
+                it.kind == FindingKind::LinkCut && names_both(&it.text) || it.kind == FindingKind::NodeUnreachable
+            })
         };
         assert_eq!(health_with(cluster.node(number), is_found).await.status, Status::Degraded);
     }

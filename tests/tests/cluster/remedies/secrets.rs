@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use casty::cluster::{Client, ClientConfig, GroupId};
-use casty::monitor::{Health, Status};
+use casty::monitor::{FindingKind, Health, Status};
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, insecure, node, ready};
 use casty_tests::fault::PORT;
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding, finding_about, has, health_with};
 
 use super::calls::Page;
 use super::patient;
@@ -52,11 +52,11 @@ async fn three_rounds_of_restarts_change_the_secret_and_lose_no_write() {
             assert_eq!(pages.entity("ann").like(0).await, Ok(likes));
         }
         if second.is_some() {
-            finding(cluster.node(places[0]), Status::Ok, "accept a second secret").await;
+            finding(cluster.node(places[0]), Status::Ok, FindingKind::SecondSecret).await;
         }
         assert_eq!([connects(&cluster, OLD).await, connects(&cluster, NEW).await], [second.is_some(), true]);
     }
-    finding(cluster.node(places[0]), Status::Ok, "have a wrong secret").await;
+    finding(cluster.node(places[0]), Status::Ok, FindingKind::WrongSecretOffered).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -69,9 +69,9 @@ async fn a_node_with_a_wrong_secret_is_reported_as_that_on_both_sides() {
     let wrong = cluster.add(node(config.seeds([format!("node-1:{PORT}")]).secret(NEW)).await);
     // The report has to stay right when the first attempts are long past.
     tokio::time::sleep(Duration::from_secs(120)).await;
-    finding(cluster.node(0), Status::Degraded, "node-3 has another secret").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::SecretsDiffer, &["node-3"]).await;
     assert!(cluster.node(0).monitor().cluster().await.health.headline.starts_with("node-3 has another secret."));
-    finding(cluster.node(wrong), Status::Unknown, "refuses the secret of this node").await;
+    finding(cluster.node(wrong), Status::Unknown, FindingKind::SecretsDiffer).await;
 
     let right = restart(&mut cluster, wrong, 3, |config| config.secret(OLD)).await;
     all_is_well(cluster.node(right)).await;
@@ -85,8 +85,8 @@ async fn a_node_with_a_wrong_secret_does_not_recover_beside_the_nodes_that_refus
     cluster.crash(2);
     cluster.begin_restart_with(&folders, [2], |config| patient(config).secret(NEW)).await;
     eventually(DEADLINE, "the node has opened its data", || cluster.statuses().contains_key(&(2, GroupId::META))).await;
-    let has = |health: &Health, text| health.findings.iter().any(|finding| finding.text.contains(text));
-    let is_refused = |health: &Health| has(health, "secret") && has(health, "unreachable");
+    let is_refused =
+        |health: &Health| has(health, FindingKind::SecretsDiffer) && has(health, FindingKind::NodeUnreachable);
     let health = health_with(cluster.node(2), is_refused).await;
     assert!(health.findings.iter().all(|finding| !finding.remedy.contains("casty recover")), "{health}");
     let error = cluster.node(2).recover_group(GroupId::META).await.unwrap_err().to_string();

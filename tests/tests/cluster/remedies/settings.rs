@@ -1,10 +1,10 @@
 //! Nodes with a wrong setting or an earlier release.
 
 use casty::cluster::NodeConfig;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::cluster::{Cluster, Folders, insecure, node, ready};
 use casty_tests::fault::PORT;
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding_about};
 
 use super::{add, patient};
 
@@ -12,7 +12,7 @@ use super::{add, patient};
 async fn a_node_that_holds_reminders_by_mistake_is_restarted() {
     let mut cluster = Cluster::start_paused(3, patient).await;
     let holding = add(&mut cluster, 4, NodeConfig::hold_reminders).await;
-    finding(cluster.node(0), Status::Degraded, "node-4 has `hold_reminders`").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::RemindersHeld, &["node-4"]).await;
     ready(cluster.node(holding)).await;
     cluster.take(holding).shutdown().await;
     add(&mut cluster, 4, |config| config).await;
@@ -22,7 +22,7 @@ async fn a_node_that_holds_reminders_by_mistake_is_restarted() {
 #[tokio::test(start_paused = true)]
 async fn a_copy_that_holds_all_reminders_gets_only_a_note() {
     let cluster = Cluster::start_paused(3, NodeConfig::hold_reminders).await;
-    finding(cluster.node(0), Status::Ok, "node-1, node-2 and node-3 have `hold_reminders`").await;
+    finding_about(cluster.node(0), Status::Ok, FindingKind::RemindersHeld, &["node-1, node-2 and node-3"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -39,8 +39,8 @@ async fn both_clusters_of_one_name_report_each_other() {
     let second = node(insecure(&format!("node-3:{PORT}")).node_id("node-3").net(cluster.network.of(2))).await;
     ready(&second).await;
     cluster.network.heal();
-    finding(cluster.node(0), Status::Degraded, &format!("another cluster of the same name, at {address}")).await;
-    finding(&second, Status::Degraded, "node-3 meets another cluster of the same name").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::OtherCluster, &[&address.to_string()]).await;
+    finding_about(&second, Status::Degraded, FindingKind::OtherCluster, &["node-3"]).await;
 
     second.shutdown().await;
     let joined = add(&mut cluster, 3, NodeConfig::join_only).await;
@@ -53,7 +53,7 @@ async fn a_smaller_cluster_gets_a_lower_expected_size() {
     let folders = Folders::new(2);
     let mut cluster = Cluster::start_in(&folders).await;
     cluster.take(1).leave().await.unwrap();
-    finding(cluster.node(0), Status::Degraded, "The cluster has 1 of the 2 nodes").await;
+    finding_about(cluster.node(0), Status::Degraded, FindingKind::TooFewNodes, &["1 of the 2"]).await;
     cluster.stop().await;
     cluster.begin_restart_with(&folders, [0], |config| config.expected_size(1)).await;
     all_is_well(cluster.node(0)).await;
@@ -63,7 +63,7 @@ async fn a_smaller_cluster_gets_a_lower_expected_size() {
 async fn older_nodes_are_judged_without_their_concerns_until_they_are_upgraded() {
     let mut cluster = Cluster::start_paused(3, |config| patient(config).level_max(0)).await;
     let first = add(&mut cluster, 4, |config| config.level_newest(0).hold_reminders()).await;
-    finding(cluster.node(0), Status::Ok, "node-4 runs casty 0.1.0").await;
+    finding_about(cluster.node(0), Status::Ok, FindingKind::MixedReleases, &["node-4", "0.1.0"]).await;
     ready(cluster.node(first)).await;
     cluster.take(first).shutdown().await;
     let second = add(&mut cluster, 4, |config| config.level_newest(1).hold_reminders()).await;

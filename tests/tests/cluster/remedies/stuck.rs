@@ -4,10 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use casty::durable::When;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::cluster::Cluster;
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding_about};
 
 const INVOICES: usize = 300;
 
@@ -51,7 +51,7 @@ async fn with_stuck_invoices(level: u16, is_valid: bool) -> Cluster {
 #[tokio::test(start_paused = true)]
 async fn all_stuck_work_is_counted_until_its_cause_is_removed() {
     let cluster = with_stuck_invoices(2, true).await;
-    let note = finding(cluster.node(0), Status::Ok, "300 reminders, posts or flows are stuck").await;
+    let note = finding_about(cluster.node(0), Status::Ok, FindingKind::StuckWork, &["300 reminders"]).await;
     assert!(note.text.starts_with("300"), "{note:?}");
     let list = cluster.node(0).monitor().stuck().await.unwrap();
     assert_eq!((list.stuck.len(), list.count, list.is_cut), (256, INVOICES, false));
@@ -62,6 +62,6 @@ async fn all_stuck_work_is_counted_until_its_cause_is_removed() {
 #[tokio::test(start_paused = true)]
 async fn a_count_that_is_cut_says_so() {
     let cluster = with_stuck_invoices(1, false).await;
-    finding(cluster.node(0), Status::Ok, "At least 256 reminders, posts or flows are stuck").await;
+    finding_about(cluster.node(0), Status::Ok, FindingKind::StuckWork, &["At least 256 reminders"]).await;
     assert!(cluster.node(0).monitor().cluster().await.stuck_is_cut);
 }

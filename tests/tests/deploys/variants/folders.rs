@@ -7,12 +7,12 @@ mod fixture;
 use std::time::Duration;
 
 use casty::admin::recover;
-use casty::monitor::{ExportSummary, JsonLines, Status as Health};
+use casty::monitor::{ExportSummary, FindingKind, JsonLines, Status as Health};
 use casty::prelude::*;
 use casty::testkit::Program;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, NEWEST_LEVEL, eventually, ready};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::finding;
+use casty_tests::health::{finding, finding_about};
 
 use self::fixture::{PLACES, Put, Show, first, second};
 use super::assert_waits;
@@ -40,7 +40,7 @@ async fn check_both_programs(folders: &Folders) {
     assert_eq!(older.ask("plain", Show).await.unwrap(), "(Paid, Some((Paid, 1)), Some(Paid))");
     // The index has kept its id. This program could not build it, because it cannot store all entities.
     assert_eq!(older.index(first::Order::BY_STATUS).count().await, Ok(4));
-    finding(cluster.node(0), Health::Unavailable, "3 entities of `order` use a variant").await;
+    finding_about(cluster.node(0), Health::Unavailable, FindingKind::NewVariantUsed, &["3 entities", "`order`"]).await;
 
     restart(&mut cluster, folders, 0, second::program).await;
     let newer = cluster.entities::<second::Order>("order").await.remove(0);
@@ -98,7 +98,7 @@ async fn a_deploy_beside_a_released_node_becomes_reversible_when_the_level_rises
     let shown = orders(&cluster, 2).await.ask(tag, Show).await.unwrap();
     assert_eq!(shown, "(Open, None, Some(Held))");
     assert_eq!(cluster.node(0).level(), 2);
-    finding(cluster.node(0), Health::Ok, "This deploy is one-way").await;
+    finding(cluster.node(0), Health::Ok, FindingKind::OneWayDeploy).await;
 
     restart(&mut cluster, &folders, 2, second::program).await;
     eventually(DEADLINE, "the level rises", || cluster.live().all(|(_, node)| node.level() == NEWEST_LEVEL)).await;

@@ -11,13 +11,13 @@ use std::time::Duration;
 use casty::contract::Reversibility::{OneWay, TwoDeploys, UntilUsed};
 use casty::data::{Map, SortKey};
 use casty::durable::{Run, ScanError, When};
-use casty::monitor::{ExportSummary, JsonLines, Status as Health};
+use casty::monitor::{ExportSummary, FindingKind, JsonLines, Status as Health};
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
 use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty::testkit::{MemorySink, Program, TestCluster};
 use casty_tests::cluster::{Cluster, Folders, ready};
-use casty_tests::health::{all_is_well, finding, health_with};
+use casty_tests::health::{all_is_well, finding_about, health_with};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const PLACES: [&str; 5] = ["described", "field", "key", "nested", "value"];
@@ -208,8 +208,13 @@ async fn only_the_entities_that_use_the_variant_wait_and_the_status_names_them()
         assert_waits(visits.ask(place, put(place, 0)).await, 2);
         visits.ask("plain", put(place, 0)).await.unwrap();
     }
-    let text = "5 entities of `visit` use a variant that version 2 has added, and cannot run.";
-    assert!(!finding(cluster.node(), Health::Unavailable, text).await.remedy.contains("nested"));
+    let details = ["5 entities of `visit`", "version 2"];
+    assert!(
+        !finding_about(cluster.node(), Health::Unavailable, FindingKind::NewVariantUsed, &details)
+            .await
+            .remedy
+            .contains("nested")
+    );
     let named = format!("{:?}", cluster.node().monitor().cluster().await.with_ids().health);
     assert!(named.contains("These entities include `described`, `field`, `key`"), "{named}");
 
@@ -232,7 +237,7 @@ async fn the_status_stops_offering_an_undo_when_an_entity_uses_the_variant() {
         ready(cluster.node(node)).await;
         let visits = cluster.node(node).entities::<new::Visit>("visit").start().await.unwrap();
         match node {
-            0 => drop(finding(cluster.node(0), Health::Ok, "can be undone until an entity uses a variant").await),
+            0 => drop(finding_about(cluster.node(0), Health::Ok, FindingKind::MixedVersions, &["variant"]).await),
             2 => visits.ask("screened", put("field", 2)).await.unwrap(),
             _ => {}
         }
@@ -241,9 +246,12 @@ async fn the_status_stops_offering_an_undo_when_an_entity_uses_the_variant() {
     cluster.begin_restart_with(&folders, [0], |config| config.program(old::program())).await;
     ready(cluster.node(0)).await;
     cluster.node(0).entities::<old::Visit>("visit").start().await.unwrap();
-    let wanted = ["1 entity of `visit` uses a variant", "The nodes run the versions 1 and 2 of `visit`."];
+    let wanted =
+        [(FindingKind::NewVariantUsed, "1 entity of `visit`"), (FindingKind::MixedVersions, "1 and 2 of `visit`")];
     let has_both = |health: &casty::monitor::Health| {
-        wanted.iter().all(|text| health.findings.iter().any(|finding| finding.text.contains(text)))
+        wanted
+            .iter()
+            .all(|(kind, detail)| health.findings.iter().any(|it| it.kind == *kind && it.text.contains(detail)))
     };
     let health = health_with(cluster.node(1), has_both).await;
     assert!(!format!("{health:?}").contains("can be undone"), "{health:?}");
@@ -353,7 +361,7 @@ async fn a_new_event_makes_its_entity_wait_also_in_a_database() {
         cluster.deploy(old::program()).await.unwrap();
         assert_waits(ann.add(0).await, 2);
         assert_eq!(bob.add(1).await.unwrap(), "Starting Paid Starting Paid Paid");
-        finding(cluster.node(), Health::Unavailable, "1 entity of `log` uses a variant").await;
+        finding_about(cluster.node(), Health::Unavailable, FindingKind::NewVariantUsed, &["1 entity", "`log`"]).await;
         cluster.deploy(new::program()).await.unwrap();
         assert_eq!(ann.add(1).await.unwrap(), "Starting Paid Starting Screening Paid");
     }
@@ -412,7 +420,7 @@ async fn an_export_and_a_mirror_never_show_another_variant_instead() {
         assert!(fields.is_none() || ["key", "value"].contains(&place), "{place}: {fields:?}");
         assert!(values.is_empty() && keys.is_empty(), "{place}: {values:?} {keys:?}");
     }
-    finding(cluster.node(), Health::Degraded, "reports").await;
+    finding_about(cluster.node(), Health::Degraded, FindingKind::MirrorRefusedRows, &["`reports`"]).await;
 
     mirror.stop();
     cluster.deploy(new::program()).await.unwrap();

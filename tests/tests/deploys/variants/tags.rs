@@ -2,10 +2,10 @@
 
 use casty::contract::Reversibility::UntilUsed;
 use casty::data::Map;
-use casty::monitor::{ExportSummary, JsonLines, Status as Health};
+use casty::monitor::{ExportSummary, FindingKind, JsonLines, Status as Health};
 use casty::prelude::*;
 use casty::testkit::{Program, TestCluster};
-use casty_tests::health::finding;
+use casty_tests::health::finding_about;
 use serde::{Deserialize, Serialize};
 
 use super::{Put, Show, assert_waits, put};
@@ -170,7 +170,7 @@ async fn roll_back(old: Program, new: Program, lines: JsonLines) {
     }
     assert_waits(journals.ask("event", put("", 0)).await, 2);
     journals.ask("plain", put("", 0)).await.unwrap();
-    finding(cluster.node(), Health::Unavailable, "2 entities of `bill` use a variant").await;
+    finding_about(cluster.node(), Health::Unavailable, FindingKind::NewVariantUsed, &["2 entities", "`bill`"]).await;
     let export = cluster.node().monitor().export(lines);
     let mut summary = ExportSummary::default();
     let written = tokio::task::spawn_blocking(move || export.write_to(&mut Vec::new(), &mut summary).map(|()| summary));

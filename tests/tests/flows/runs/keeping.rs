@@ -1,8 +1,9 @@
 //! Outcomes stay for their `keep`. If space runs short, the largest flow loses its oldest ones, and casty says so.
 
 use casty::durable::OutcomeError;
-use casty::monitor::Status;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::cluster::{Cluster, DEADLINE};
+use casty_tests::health::assert_is_about;
 
 use super::*;
 
@@ -58,9 +59,8 @@ async fn expect_drop(offices: &Entities<Office>, run: RunId<Print>, node: &Node,
     assert!(matches!(error, OutcomeError::Unknown { .. }) && error.to_string().contains("has dropped"), "{error}");
 
     let health = node.monitor().cluster().await.health.clone();
-    let text =
-        format!("The flow `runs.office::Print` of `office` has lost outcomes before their `keep`, because {cause}.");
-    assert!(health.findings.iter().any(|it| it.text == text && it.status == status), "{health:?}");
+    let lost = health.findings.iter().find(|it| it.kind == FindingKind::OutcomesLost && it.status == status);
+    assert_is_about(lost.expect("a finding"), FindingKind::OutcomesLost, &["`runs.office::Print` of `office`", cause]);
 }
 
 #[tokio::test]

@@ -1,9 +1,10 @@
 //! An operator pauses a flow or a type, and resumes it. Nothing is lost, and nothing runs twice.
 
 use casty::admin::recover;
-use casty::monitor::{MonitorError, Status};
+use casty::monitor::{FindingKind, MonitorError, Status};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, insecure, node, ready};
 use casty_tests::fixtures::unpack;
+use casty_tests::health::assert_is_about;
 use tempfile::TempDir;
 
 use super::*;
@@ -23,10 +24,7 @@ async fn a_paused_flow_keeps_the_answer_of_its_open_step_and_begins_no_other() {
         assert_eq!(shop.notes().await, ["7"], "the other flow continues");
         let health = monitor.cluster().await.health.clone();
         assert_eq!(health.status, Status::Degraded);
-        assert_eq!(
-            health.findings[0].text,
-            "The flow `runs.order::Checkout` of `order` has been paused for 5 minutes."
-        );
+        assert_is_about(&health.findings[0], FindingKind::Paused, &["`runs.order::Checkout` of `order`", "5 minutes"]);
         let stuck = monitor.stuck().await.unwrap().stuck;
         assert_eq!(stuck.iter().map(|it| &*it.reason).collect::<Vec<_>>(), ["it is paused until `casty resume`"; 2]);
 
