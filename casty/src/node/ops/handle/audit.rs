@@ -11,8 +11,8 @@ use crate::base::{ThreadRng, label, line};
 use crate::node::cluster::meta::audit::{Act, AuditOutcome, Targets};
 use crate::node::ops::report::MonitorError;
 
-/// A change that is written to the [audit record](Monitor::audit). The admin service of casty-http does that for its requests. The other
-/// methods of a [`Monitor`] know no author, and record nothing.
+/// A change that is written to the [audit record](Monitor::audit). The admin service of casty-http does that for its
+/// requests. The other methods of a [`Monitor`] know no author, and record nothing.
 ///
 /// ```no_run
 /// # async fn example(monitor: casty::monitor::Monitor) -> Result<(), casty::BoxError> {
@@ -39,7 +39,8 @@ pub struct AuditedChange {
 }
 
 impl AuditedChange {
-    /// Prepares an entry. The [events](crate::monitor::Event) show these three texts, so they must have no ids and no values.
+    /// Prepares an entry. The [events](crate::monitor::Event) show these three texts, so they must have no ids and no
+    /// values.
     pub fn new(monitor: &Monitor, by: &str, action: &str, detail: &str) -> Self {
         Self {
             monitor: monitor.clone(),
@@ -58,22 +59,25 @@ impl AuditedChange {
         }
     }
 
-    /// Marks this as a further part of a large change. It joins the last entry with the same texts, if that was done within a minute.
+    /// Marks this as a further part of a large change. It joins the last entry with the same texts, if that was done
+    /// within a minute.
     pub fn continue_last(&mut self) {
         self.continues = true;
     }
 
-    /// Names an entity that the change may reach, or with `None` all of a type. They are in doubt from [`begin`](Self::begin) until
-    /// [`end`](Self::end), and stay so if the change is dropped.
+    /// Names an entity that the change may reach, or with `None` all of a type. They are in doubt from
+    /// [`begin`](Self::begin) until [`end`](Self::end), and stay so if the change is dropped.
     pub fn intend(&mut self, entity_type: &str, id: Option<&str>) {
         self.intended.add(entity_type, id, BTreeSet::new());
     }
 
-    /// Commits the entry, and returns its number. Returns `None` below [level](crate::cluster::Node::level) 3, which has no record.
+    /// Commits the entry, and returns its number. Returns `None` below [level](crate::cluster::Node::level) 3, which
+    /// has no record.
     ///
     /// # Errors
     ///
-    /// Fails with [`MonitorError::Unavailable`] if the meta group does not answer within five seconds. Do not make the change then.
+    /// Fails with [`MonitorError::Unavailable`] if the meta group does not answer within five seconds. Do not make the
+    /// change then.
     pub fn begin(&mut self) -> BoxFuture<'_, Result<Option<u64>, MonitorError>> {
         async move {
             let repairs = self.monitor.repairs()?;

@@ -45,7 +45,8 @@ impl Export {
         self
     }
 
-    /// Writes the lines in constant memory, each with one call, and adds them to `summary`. This blocks, so call it in `spawn_blocking`.
+    /// Writes the lines in constant memory, each with one call, and adds them to `summary`. This blocks, so call it in
+    /// `spawn_blocking`.
     ///
     /// # Errors
     ///

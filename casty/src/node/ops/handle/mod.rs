@@ -63,7 +63,8 @@ impl Monitor {
         Self { parts: Arc::downgrade(parts), cluster: parts.core.system().name().into(), id: parts.core.id().clone() }
     }
 
-    /// Returns whether the node has not [ended](crate::cluster::Node::ended) by itself, and was not dropped. It does not depend on other nodes.
+    /// Returns whether the node has not [ended](crate::cluster::Node::ended) by itself, and was not dropped. It does
+    /// not depend on other nodes.
     pub fn is_alive(&self) -> bool {
         self.parts.upgrade().is_some_and(|parts| parts.core.readiness().why_ended().is_none())
     }
@@ -73,32 +74,35 @@ impl Monitor {
         self.parts.upgrade().is_some_and(|parts| parts.ready.is_serving())
     }
 
-    /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
-    /// [`Node::shutdown`](crate::cluster::Node::shutdown), so that [`can_stop`](Self::can_stop) refuses a second node meanwhile.
+    /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish
+    /// before [`Node::shutdown`](crate::cluster::Node::shutdown), so that [`can_stop`](Self::can_stop) refuses a second
+    /// node meanwhile.
     pub fn announce_stop(&self) {
         if let Some(parts) = self.parts.upgrade() {
             parts.monitoring.watches.signals.announce_stop();
         }
     }
 
-    /// Says whether the program is ready for requests. While it is not, the node counts as starting in the reports of all nodes, and its
-    /// state machines are not missed. Default: `true`.
+    /// Says whether the program is ready for requests. While it is not, the node counts as starting in the reports of
+    /// all nodes, and its state machines are not missed. Default: `true`.
     pub fn set_ready(&self, is_ready: bool) {
         if let Some(parts) = self.parts.upgrade() {
             parts.core.readiness().set_program_ready(is_ready);
         }
     }
 
-    /// Says why the program could not start again, for example because a file that it reads at its start is no longer valid. The health is
-    /// then degraded, and [`can_stop`](Self::can_stop) refuses this node. `None` ends that. All operators see the text.
+    /// Says why the program could not start again, for example because a file that it reads at its start is no longer
+    /// valid. The health is then degraded, and [`can_stop`](Self::can_stop) refuses this node. `None` ends that. All
+    /// operators see the text.
     pub fn set_start_fault(&self, fault: Option<&str>) {
         if let Some(parts) = self.parts.upgrade() {
             parts.monitoring.watches.signals.set_start_fault(fault);
         }
     }
 
-    /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call [`Node::leave`](crate::cluster::Node::leave). The node agrees to such requests
-    /// from this call until the future is dropped.
+    /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call
+    /// [`Node::leave`](crate::cluster::Node::leave). The node agrees to such requests from this call until the future
+    /// is dropped.
     pub fn asked_to_leave(&self) -> BoxFuture<'static, ()> {
         match self.parts.upgrade() {
             Some(parts) => parts.monitoring.watches.signals.asked_to_leave(),
@@ -106,7 +110,8 @@ impl Monitor {
         }
     }
 
-    /// Tells the reports of all nodes about a backup that this node has written into `folder`, for example before its last start.
+    /// Tells the reports of all nodes about a backup that this node has written into `folder`, for example before its
+    /// last start.
     pub fn note_backup(&self, folder: &Path, backup: &ClusterBackup) {
         if let Some(parts) = self.parts.upgrade() {
             parts.copies.backups.note_own(folder, backup);
@@ -114,8 +119,8 @@ impl Monitor {
         }
     }
 
-    /// Reports that a backup has failed at this time, for example because it could not be copied to another machine. The health is
-    /// degraded on all nodes until a backup of a later time succeeds. All operators see the cause.
+    /// Reports that a backup has failed at this time, for example because it could not be copied to another machine.
+    /// The health is degraded on all nodes until a backup of a later time succeeds. All operators see the cause.
     /// [`backup_cluster`](Self::backup_cluster) reports its own failures.
     pub fn note_failed_backup(&self, time: SystemTime, cause: &str) {
         if let Some(parts) = self.parts.upgrade() {
@@ -124,7 +129,8 @@ impl Monitor {
         }
     }
 
-    /// Works like [`note_backup`](Self::note_backup) for a backup that any node has written, and whose copy is verified.
+    /// Works like [`note_backup`](Self::note_backup) for a backup that any node has written, and whose copy is
+    /// verified.
     pub fn note_copied_backup(&self, backup: BackupReport) {
         if let Some(parts) = self.parts.upgrade() {
             parts.copies.backups.spread(BackupNews { last: Some(backup), failure: None });
@@ -132,8 +138,9 @@ impl Monitor {
         }
     }
 
-    /// Sets the chain of certificates, each in DER, that the program serves on a port. The health is degraded from 14 days before one of
-    /// them expires, or in the last fifth of its time if that is shorter. An empty chain ends the watch.
+    /// Sets the chain of certificates, each in DER, that the program serves on a port. The health is degraded from 14
+    /// days before one of them expires, or in the last fifth of its time if that is shorter. An empty chain ends the
+    /// watch.
     pub fn set_https_certificate(&self, port: u16, chain: &[Vec<u8>]) {
         if let Some(parts) = self.parts.upgrade() {
             parts.monitoring.watches.signals.set_https_chain(port, chain);

@@ -21,8 +21,8 @@ use crate::node::ops::monitor::view::{Chart, ClusterReport, Stop};
 use crate::node::ops::report::MonitorError;
 
 impl Monitor {
-    /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
-    /// for half a second.
+    /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority.
+    /// Callers share a report for half a second.
     pub fn cluster(&self) -> BoxFuture<'_, Arc<ClusterReport>> {
         self.report(None).boxed()
     }
@@ -35,8 +35,8 @@ impl Monitor {
         }
     }
 
-    /// Returns whether all groups continue if this node is stopped now, and whether it could start again. It asks all nodes again. It reserves nothing, so stop one node at
-    /// a time. It fails if this node cannot judge the cluster.
+    /// Returns whether all groups continue if this node is stopped now, and whether it could start again. It asks all
+    /// nodes again. It reserves nothing, so stop one node at a time. It fails if this node cannot judge the cluster.
     pub fn can_stop<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<Stop, MonitorError>> {
         async move { self.report(Some(Instant::now())).await.stop_of(node) }.boxed()
     }
@@ -46,8 +46,8 @@ impl Monitor {
         Ok(self.admitted()?.monitoring.inspectors.of(entity_type)?.ids(prefix.to_owned()))
     }
 
-    /// Reads the committed state of an entity, including all changes that were committed before the call. It does not start the entity,
-    /// and answers while a handler hangs.
+    /// Reads the committed state of an entity, including all changes that were committed before the call. It does not
+    /// start the entity, and answers while a handler hangs.
     pub fn entity<'a>(
         &'a self,
         entity_type: &'a str,
@@ -60,12 +60,14 @@ impl Monitor {
         .boxed()
     }
 
-    /// Counts the runs of all flows by their open step. It reads every reminder of the cluster, so it is no report to poll.
+    /// Counts the runs of all flows by their open step. It reads every reminder of the cluster, so it is no report to
+    /// poll.
     pub fn flows(&self) -> BoxFuture<'_, Result<FlowList, MonitorError>> {
         async move { Ok(self.admitted()?.monitoring.inspectors.list_flows().await) }.boxed()
     }
 
-    /// Counts the ended runs of each flow by their outcome. Each group reads all that it keeps, so this is no report to poll.
+    /// Counts the ended runs of each flow by their outcome. Each group reads all that it keeps, so this is no report to
+    /// poll.
     ///
     /// # Errors
     ///
@@ -74,11 +76,13 @@ impl Monitor {
         async move { self.admitted()?.monitoring.inspectors.list_outcomes().await }.boxed()
     }
 
-    /// Lists a page of runs. Unless the query names an entity, each group reads its runs until the page is full, so this is no report to poll.
+    /// Lists a page of runs. Unless the query names an entity, each group reads its runs until the page is full, so
+    /// this is no report to poll.
     ///
     /// # Errors
     ///
-    /// Fails if a group does not answer, and with [`MonitorError::Refused`] below [level](crate::cluster::Node::level) 3.
+    /// Fails if a group does not answer, and with [`MonitorError::Refused`] below [level](crate::cluster::Node::level)
+    /// 3.
     pub fn runs<'a>(&'a self, query: &'a RunQuery) -> BoxFuture<'a, Result<RunList, MonitorError>> {
         async move { self.admitted()?.monitoring.inspectors.list_runs(query).await }.boxed()
     }
@@ -92,13 +96,14 @@ impl Monitor {
         async move { self.admitted()?.monitoring.inspectors.run_details(run).await }.boxed()
     }
 
-    /// Lists the stuck reminders, posts and flows of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
+    /// Lists the stuck reminders, posts and flows of all entity types, like
+    /// [`Entities::stuck`](crate::cluster::Entities::stuck).
     pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
         async move { Ok(self.admitted()?.monitoring.stuck.list().await) }.boxed()
     }
 
-    /// Reads the message of listed stuck work. Returns `None` if the work is gone, has no message, or has one of more than 256 KiB, and
-    /// before the cluster has the level of casty 0.1.2.
+    /// Reads the message of listed stuck work. Returns `None` if the work is gone, has no message, or has one of more
+    /// than 256 KiB, and before the cluster has the level of casty 0.1.2.
     pub fn message_of<'a>(
         &'a self,
         stuck: &'a StuckReport,
@@ -106,13 +111,15 @@ impl Monitor {
         async move { self.admitted()?.monitoring.stuck.message_of(stuck).await }.boxed()
     }
 
-    /// Names the busiest, the largest, the most overloaded and the panicking entities, and counts the entities of each type.
+    /// Names the busiest, the largest, the most overloaded and the panicking entities, and counts the entities of each
+    /// type.
     pub fn top(&self) -> BoxFuture<'_, Result<TopReport, MonitorError>> {
         async move { Ok(self.admitted()?.monitoring.top.report().await) }.boxed()
     }
 
     /// Lists the [changes](crate::monitor::AuditedChange) that operators have made within
-    /// [`audit_keep`](crate::cluster::NodeConfig::audit_keep). It needs no majority, and the list says what it may lack.
+    /// [`audit_keep`](crate::cluster::NodeConfig::audit_keep). It needs no majority, and the list says what it may
+    /// lack.
     ///
     /// # Errors
     ///
@@ -121,13 +128,14 @@ impl Monitor {
         async move { self.admitted()?.monitoring.audit.list(query).await }.boxed()
     }
 
-    /// Returns the figures of the last hour that end after `after_ms`: those of one node, or else those of the cluster. They include nodes
-    /// that have stopped since. Only nodes whose programs have asked for a monitor have figures.
+    /// Returns the figures of the last hour that end after `after_ms`: those of one node, or else those of the cluster.
+    /// They include nodes that have stopped since. Only nodes whose programs have asked for a monitor have figures.
     pub fn chart<'a>(&'a self, node: Option<&'a str>, after_ms: u64) -> BoxFuture<'a, Result<Chart, MonitorError>> {
         async move { Ok(self.running()?.monitoring.sampler.chart(node.map(NodeId::from), after_ms).await) }.boxed()
     }
 
-    /// Returns whether the [canary](Self::start_canary) has done real work without failing. It cannot tell whether the results were right.
+    /// Returns whether the [canary](Self::start_canary) has done real work without failing. It cannot tell whether the
+    /// results were right.
     ///
     /// # Errors
     ///

@@ -1,6 +1,8 @@
 //! Shows a cluster to its operators. It only reads, and leaves each change to the [repairs](super::repairs).
 //!
-//! Each node [watches](watch) itself, and answers [queries] with its [own] figures. The node of an operator [gathers](gather) these, and judges their [health]. While nobody asks, the nodes send only the samples of the charts.
+//! Each node [watches](watch) itself, and answers [queries] with its [own] figures. The node of an operator
+//! [gathers](gather) these, and judges their [health]. While nobody asks, the nodes send only the samples of the
+//! charts.
 
 pub(crate) mod gather;
 mod health;

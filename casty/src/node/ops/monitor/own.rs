@@ -208,7 +208,8 @@ impl OwnFigures {
         self.core.links().cluster().map(|cluster| cluster.wrong_secrets()).unwrap_or_default()
     }
 
-    /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have changed.
+    /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have
+    /// changed.
     pub(crate) async fn check_certificate(&self) {
         if let Some(tls) = &self.setup.tls {
             tls.check_files().await;

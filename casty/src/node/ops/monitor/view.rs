@@ -43,8 +43,8 @@ pub struct ClusterReport {
     pub mirrors: Vec<MirrorReport>,
     /// The background work that is paused.
     pub pauses: Vec<Pause>,
-    /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
-    /// group does not answer.
+    /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first,
+    /// and while a group does not answer.
     pub stuck: Option<usize>,
     /// Whether more may be stuck, because a group has stopped counting.
     pub stuck_is_cut: bool,
@@ -93,8 +93,8 @@ impl ClusterReport {
         found.map(|report| report.stop.clone()).ok_or_else(|| unknown_node(node))
     }
 
-    /// Returns a copy whose findings name the entities that are left out of indexes, or use a variant that a node lacks. A report names none
-    /// by itself, because ids can be personal data.
+    /// Returns a copy whose findings name the entities that are left out of indexes, or use a variant that a node
+    /// lacks. A report names none by itself, because ids can be personal data.
     #[must_use]
     pub fn with_ids(&self) -> Self {
         let mut report = self.clone();
@@ -115,7 +115,8 @@ pub struct Health {
     pub headline: String,
     /// The consequence, such as "No other node may fail."
     pub advice: String,
-    /// How many more nodes may fail, whichever they are, until a group or an entity stops. `None` if one has stopped, or this is unknown.
+    /// How many more nodes may fail, whichever they are, until a group or an entity stops. `None` if one has stopped,
+    /// or this is unknown.
     pub may_fail: Option<usize>,
     /// The problems, the worst first. Those with the status [`Ok`](Status::Ok) are notes.
     pub findings: Vec<Finding>,
@@ -154,7 +155,8 @@ pub struct NodeReport {
     pub stop: Stop,
     /// How the redundancy falls if it leaves or is removed. `None` if other nodes take its place.
     pub leave_warning: Option<String>,
-    /// The label of its [build](crate::cluster::NodeConfig::build). `None` if it is unreachable, or runs a release before casty 0.1.3.
+    /// The label of its [build](crate::cluster::NodeConfig::build). `None` if it is unreachable, or runs a release
+    /// before casty 0.1.3.
     pub build: Option<String>,
     /// Whether it is the [canary](crate::monitor::Monitor::start_canary).
     pub is_canary: bool,
@@ -170,7 +172,8 @@ pub struct NodeReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct ProgramReport {
-    /// Eight hexadecimal digits. They are equal for programs that run the same entity types with the same versions and messages.
+    /// Eight hexadecimal digits. They are equal for programs that run the same entity types with the same versions and
+    /// messages.
     pub id: String,
     /// The version of the state of each entity type that it can run.
     pub versions: BTreeMap<String, u32>,
@@ -344,8 +347,8 @@ pub struct Event {
     pub text: String,
 }
 
-/// The calls with one message to one entity type in the last minute, as their callers on all nodes and clients have seen them. It lacks
-/// reminders and posts.
+/// The calls with one message to one entity type in the last minute, as their callers on all nodes and clients have
+/// seen them. It lacks reminders and posts.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct CallReport {

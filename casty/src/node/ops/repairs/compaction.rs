@@ -1,7 +1,7 @@
 //! Purges the logs of all groups on all nodes, so that they no longer have the bytes of deleted entities.
 //!
-//! In the first round, the leader of each group says how far it has applied its log, after a read index. In the second, each node purges up
-//! to these indexes.
+//! In the first round, the leader of each group says how far it has applied its log, after a read index. In the second,
+//! each node purges up to these indexes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +38,8 @@ pub(crate) type Indexes = BTreeMap<GroupId, u64>;
 /// The indexes that a node has applied in the groups that it leads, or why it cannot purge its logs.
 pub(crate) type Purged = Result<Indexes, String>;
 
-/// Why [`Node::compact_logs`](crate::cluster::Node::compact_logs) has failed. Some logs may be purged. The call can be repeated.
+/// Why [`Node::compact_logs`](crate::cluster::Node::compact_logs) has failed. Some logs may be purged. The call can be
+/// repeated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CompactError {
@@ -81,7 +82,8 @@ impl Compaction {
         Arc::new(Self { core, polls })
     }
 
-    /// Removes all log entries that were committed before the call, on all nodes. `archive` runs when it is known which these are.
+    /// Removes all log entries that were committed before the call, on all nodes. `archive` runs when it is known which
+    /// these are.
     pub(crate) async fn compact(&self, archive: BoxFuture<'_, ()>) -> Result<(), CompactError> {
         self.compact_through(archive).await.map(drop)
     }

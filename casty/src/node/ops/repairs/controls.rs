@@ -16,7 +16,8 @@ use crate::node::ops::report::{MonitorError, unknown_node};
 /// How long the meta group may take to change the controls.
 const DECISION_TIME: Duration = Duration::from_secs(6);
 
-/// How long an order then waits for the other nodes. A node that takes longer is frozen or cut off, and has lost its groups.
+/// How long an order then waits for the other nodes. A node that takes longer is frozen or cut off, and has lost its
+/// groups.
 const SPREAD_TIME: Duration = Duration::from_secs(3);
 
 /// How long an order waits for leaderships to move. With slow handlers, they move later.
@@ -31,7 +32,8 @@ impl Repairs {
         self.monitoring.own.entity_types().steering()
     }
 
-    /// Has the meta group store a change of the controls, and waits until the nodes obey it. `change` runs again after a conflict.
+    /// Has the meta group store a change of the controls, and waits until the nodes obey it. `change` runs again after
+    /// a conflict.
     async fn control<T>(
         &self,
         action: &str,

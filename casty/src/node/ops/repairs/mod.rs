@@ -1,7 +1,8 @@
-//! Carries out what an operator orders: exports and imports, repairs of stuck work, cancels of runs, pauses and canaries, erasures, and removals of nodes and state machines.
+//! Carries out what an operator orders: exports and imports, repairs of stuck work, cancels of runs, pauses and
+//! canaries, erasures, and removals of nodes and state machines.
 //!
-//! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and then changes the
-//! cluster.
+//! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and
+//! then changes the cluster.
 
 mod audit;
 pub(crate) mod compaction;

@@ -1,4 +1,5 @@
-//! Takes nodes and state machines out of a cluster: a node that should leave, a dead one, and a machine that no program starts.
+//! Takes nodes and state machines out of a cluster: a node that should leave, a dead one, and a machine that no program
+//! starts.
 
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ impl Repairs {
         if let Some((_, reason)) = self.monitoring.surveyor.survey(&topology).await.depends_on_program(key) {
             return Err(MonitorError::Refused(format!("cannot make {} leave. {reason}", label(&node))));
         }
+
         let refusal = if !reaches(key) {
             "it is unreachable; start it, or use `casty remove`"
         } else if !has_replacement(&topology, key, reaches) {
@@ -70,6 +72,7 @@ impl Repairs {
                 "the cluster is below level 2; it rises when all nodes are upgraded and reachable",
             )));
         }
+
         let survey = self.monitoring.surveyor.survey(&topology).await;
         let lacks_machine = |node: &NodeKey| survey.vitals.get(node).is_some_and(|it| it.lacks_machine(group));
         let users = survey.reachable.iter().copied().filter(|node| !lacks_machine(node));
@@ -83,6 +86,7 @@ impl Repairs {
                 "most of its voters are unreachable, and may still run it; start them",
             )));
         }
+
         self.decide(Command::RemoveMachine { group }, cannot).await?;
         let is_removed = || self.core.topology().is_some_and(|now| now.machine(name) != Some(group));
         self.core.wait_until(Instant::now() + REMOVAL_MAX, is_removed).await;

@@ -75,8 +75,8 @@ pub struct CanaryReport {
     pub panics: u64,
     /// How many panics the retries of work that was stuck before the trial could explain. So many do not count.
     pub excused_panics: u64,
-    /// Its reminders, posts and runs that have begun to fail, or whose handlers have returned an error. It is 0 while a whole type is paused,
-    /// because runs then fail only for waiting.
+    /// Its reminders, posts and runs that have begun to fail, or whose handlers have returned an error. It is 0 while a
+    /// whole type is paused, because runs then fail only for waiting.
     pub failed_in_background: u64,
     /// The calls that have failed in the whole cluster. They are counted some seconds late.
     pub failed_calls: u64,
@@ -124,7 +124,8 @@ impl CanaryReport {
     }
 }
 
-/// Returns how often a new leader tries stuck work at most: at once, with delays that double from a second, and then every ten minutes.
+/// Returns how often a new leader tries stuck work at most: at once, with delays that double from a second, and then
+/// every ten minutes.
 fn retries_within(seconds: u64) -> u64 {
     2 + u64::from((seconds + 1).ilog2()) + seconds / 600
 }

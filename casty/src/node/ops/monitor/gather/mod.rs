@@ -58,7 +58,8 @@ impl Surveyor {
             |node: &NodeKey| check_node(&self.core, *node, Capability::Queries) == Err(NoAnswer::EarlierRelease);
         let older = reachable.iter().copied().filter(is_older).collect_tree();
         let mut survey = Survey::new(topology, reachable, older, vitals, &|group| self.core.known_leader(group));
-        // A node that has just restarted may not have applied the newer versions of entity types, and would miss their entities.
+        // A node that has just restarted may not have applied the newer versions of entity types, and would miss their
+        // entities.
         if !self.queries.catch_up(survey.decided()).await {
             survey.set_behind(GroupId::META, self.core.me());
         }

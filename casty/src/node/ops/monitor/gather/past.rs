@@ -1,7 +1,7 @@
 //! Carries events and charts across restarts.
 //!
-//! A node with a monitor takes them over from the node that has run longest, before it is ready. It also saves them when it stops in
-//! order, for a cluster that stops as a whole. A failure of either step only leaves a gap.
+//! A node with a monitor takes them over from the node that has run longest, before it is ready. It also saves them
+//! when it stops in order, for a cluster that stops as a whole. A failure of either step only leaves a gap.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -130,7 +130,8 @@ impl PastKeeper {
         self.core.topology_if_admitted().is_some() && (has_leader || has_waited())
     }
 
-    /// Takes over the charts of the node that has run longest, and returns its events. That node has taken over all earlier ones.
+    /// Takes over the charts of the node that has run longest, and returns its events. That node has taken over all
+    /// earlier ones.
     async fn take_over_from_others(&self) -> Option<Past> {
         let asks: Vec<_> = self.charting_nodes().into_iter().map(|node| self.past_of(node).boxed()).collect();
         let mut offers: Vec<_> = join_all(asks).await.into_iter().flatten().collect();

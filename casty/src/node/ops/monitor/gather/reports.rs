@@ -37,7 +37,8 @@ impl Reports {
         Arc::new(Self { surveyor, audit, outdated: Mutex::default(), last: tokio::sync::Mutex::default() })
     }
 
-    /// Ends the sharing of the last report. It may show a node as ready that has restarted since, or something that was removed.
+    /// Ends the sharing of the last report. It may show a node as ready that has restarted since, or something that was
+    /// removed.
     pub(crate) fn outdate(&self) {
         *self.outdated.lock() = Some(Instant::now());
     }

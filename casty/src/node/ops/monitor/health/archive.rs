@@ -17,7 +17,8 @@ impl Survey<'_> {
                 self.topology.nodes()[&node].role == Role::Replica
                     && self.vitals.get(&node).is_some_and(|vitals| !vitals.troubles.archive.has_setting)
             });
-            // A rollout of the setting waits for the status `ok` after each node. A missing point degrades it soon enough.
+            // A rollout of the setting waits for the status `ok` after each node. A missing point degrades it soon
+            // enough.
             findings.extend(self.finding(
                 FindingKind::ArchiveNotSet,
                 Status::Ok,

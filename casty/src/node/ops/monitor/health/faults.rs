@@ -1,4 +1,5 @@
-//! Faults that leave all groups working: types and singletons that do not run, certificates of HTTPS that expire, and failed backups.
+//! Faults that leave all groups working: types and singletons that do not run, certificates of HTTPS that expire, and
+//! failed backups.
 
 use std::collections::BTreeSet;
 

@@ -7,7 +7,8 @@ use crate::node::ops::report::words::list;
 use crate::node::ops::report::{Finding, FindingKind, Status};
 
 impl Faults {
-    /// Returns the finding of a node that reaches too few others, if its look-ups fail. `otherwise` is the remedy for stopped nodes.
+    /// Returns the finding of a node that reaches too few others, if its look-ups fail. `otherwise` is the remedy for
+    /// stopped nodes.
     pub(crate) fn failed_look_ups(&self, node: &str, otherwise: &str) -> Option<Finding> {
         let text = if self.unresolved.is_empty() {
             format!("{node} cannot look up the other nodes: {}.", line(self.discovery_error.as_ref()?))

@@ -237,7 +237,8 @@ impl<'a> Survey<'a> {
         }
     }
 
-    /// Returns the nodes that a state machine needs, and that do not start it: its voters, and others while it has too few voters.
+    /// Returns the nodes that a state machine needs, and that do not start it: its voters, and others while it has too
+    /// few voters.
     pub(super) fn missed_by_machine(&self, group: &Standing) -> BTreeSet<NodeKey> {
         let mut missed = group.without_machine.clone();
         let is_machine = self.topology.begun_machines().any(|(_, it)| it == group.id);
@@ -269,7 +270,8 @@ impl<'a> Survey<'a> {
                 .any(|group| group.id == GroupId::META && !group.has_majority() && !self.needs_recovery(group))
     }
 
-    /// Returns whether a node of the cluster is unreachable. A voter can also be an earlier incarnation, which nobody can start again.
+    /// Returns whether a node of the cluster is unreachable. A voter can also be an earlier incarnation, which nobody
+    /// can start again.
     pub(super) fn is_down(&self, node: NodeKey) -> bool {
         !self.is_gone(node) && !self.reachable.contains(&node)
     }

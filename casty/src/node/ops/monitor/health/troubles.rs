@@ -52,7 +52,8 @@ impl Survey<'_> {
 
     /// Returns the pairs of running nodes of which the first cannot reach the second.
     pub(super) fn cuts(&self) -> Vec<(NodeKey, NodeKey)> {
-        // A node that only this one cannot reach may still answer a leader. If it is the leader, the groups say so themselves.
+        // A node that only this one cannot reach may still answer a leader. If it is the leader, the groups say so
+        // themselves.
         let is_reached_by_others =
             |node: NodeKey| self.vitals.values().flat_map(|it| &it.led).any(|led| led.answering.contains(&node));
         let runs = |node: &&NodeKey| {

@@ -68,7 +68,8 @@ pub struct AuditEntry {
     pub time_ms: u64,
     /// The time of its end, or of the beginning of a part that has not ended.
     pub until_ms: u64,
-    /// Its author. `None` for a restore or the recovery of a group. These may have set back any entity, and the record itself.
+    /// Its author. `None` for a restore or the recovery of a group. These may have set back any entity, and the record
+    /// itself.
     pub by: Option<String>,
     /// The node that has got the request.
     pub node: NodeId,
@@ -95,7 +96,8 @@ pub struct AuditedEntities {
     pub ids: Vec<EntityId>,
     /// The fields that have changed in any of them, or the kind of their changed work.
     pub fields: Vec<String>,
-    /// Whether they have changed for certain. Otherwise an answer is missing, or the change was too large to know the wanted id.
+    /// Whether they have changed for certain. Otherwise an answer is missing, or the change was too large to know the
+    /// wanted id.
     pub is_certain: bool,
 }
 
@@ -201,7 +203,8 @@ impl AuditRecord {
         changes.take(CHANGE_EVENTS_MAX).map(|entry| event_of(entry)).collect()
     }
 
-    /// Waits until this node has applied all that the leader of the meta group has. Returns `false` if that takes too long.
+    /// Waits until this node has applied all that the leader of the meta group has. Returns `false` if that takes too
+    /// long.
     pub(crate) async fn catch_up(&self) -> bool {
         let Some(leader) = self.core.known_leader(GroupId::META) else { return false };
         let Some(vitals) = self.queries.vitals_of(leader).await else { return false };

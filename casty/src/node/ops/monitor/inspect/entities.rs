@@ -121,8 +121,9 @@ pub struct ReminderReport {
 }
 
 impl EntityReport {
-    /// Creates an actor with this state as the entity's node would, and passes its persistent fields to `show`. Migrations, defaults and
-    /// events apply. `on_start` does not run. This can take a while, so call it on a thread that may block.
+    /// Creates an actor with this state as the entity's node would, and passes its persistent fields to `show`.
+    /// Migrations, defaults and events apply. `on_start` does not run. This can take a while, so call it on a thread
+    /// that may block.
     ///
     /// # Errors
     ///

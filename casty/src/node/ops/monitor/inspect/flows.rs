@@ -29,8 +29,9 @@ pub struct FlowCount {
     pub flow: String,
     /// The version of that message.
     pub version: u32,
-    /// The [kind](StepReport::kind) of their open step. It is `"planned"` before their reminders have fired, `"due"` between two steps,
-    /// `"queued"` and `"undoing"` in these [states](crate::durable::RunState), and `"other"` for all steps after the first thousand of a type.
+    /// The [kind](StepReport::kind) of their open step. It is `"planned"` before their reminders have fired, `"due"`
+    /// between two steps, `"queued"` and `"undoing"` in these [states](crate::durable::RunState), and `"other"` for all
+    /// steps after the first thousand of a type.
     pub kind: &'static str,
     /// The [name](StepReport::name) of their open step.
     pub step: Option<String>,
@@ -79,7 +80,8 @@ pub struct StepReport {
     pub target_type: Option<String>,
     /// The id of a call's target.
     pub target_id: Option<EntityId>,
-    /// `"open"`, `"ended"`, or `"refused"` for a step without success. [`Monitor::run`](crate::monitor::Monitor::run) says more.
+    /// `"open"`, `"ended"`, or `"refused"` for a step without success. [`Monitor::run`](crate::monitor::Monitor::run)
+    /// says more.
     pub state: &'static str,
     /// When it was opened, if it is open.
     pub since_ms: Option<u64>,

@@ -127,8 +127,9 @@ pub struct RunDetails {
     pub bound_by: Option<u32>,
     /// Why it is stuck.
     pub stuck: Option<String>,
-    /// Names the present undo for [`Monitor::skip_undo`](crate::monitor::Monitor::skip_undo), if that has failed. Without an undo that is under way, it names `then`. In an
-    /// open run, it names the call whose withdrawal has got no answer, or all undos if a bound run needs its deleted entity.
+    /// Names the present undo for [`Monitor::skip_undo`](crate::monitor::Monitor::skip_undo), if that has failed.
+    /// Without an undo that is under way, it names `then`. In an open run, it names the call whose withdrawal has got
+    /// no answer, or all undos if a bound run needs its deleted entity.
     pub skip: Option<u16>,
     /// The run that waits for its outcome.
     pub parent: Option<RunName>,
@@ -170,8 +171,9 @@ pub struct StepDetails {
     pub target_type: Option<String>,
     /// The id of a call's target.
     pub target_id: Option<EntityId>,
-    /// `"open"`, `"ended"`, `"refused"` for a call whose handler has returned an `Err`, `"in doubt"` for a step without an answer,
-    /// `"cut"` for a step that has had no effect, or `"partly"` for a fan-out that was cut off after some of its items.
+    /// `"open"`, `"ended"`, `"refused"` for a call whose handler has returned an `Err`, `"in doubt"` for a step without
+    /// an answer, `"cut"` for a step that has had no effect, or `"partly"` for a fan-out that was cut off after some of
+    /// its items.
     pub state: &'static str,
     /// When it has begun. The ended steps of a `#[message(flow)]` have no times.
     pub began_ms: Option<u64>,
@@ -223,8 +225,8 @@ pub struct ItemDetails {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct UndoDetails {
-    /// `"held"` until the outcome is fixed, `"pending"` behind the undos of later steps, `"under way"` or `"done"`. The effect of the step is
-    /// left if this is `"skipped"`, or `"lacking"` because the step has no undo.
+    /// `"held"` until the outcome is fixed, `"pending"` behind the undos of later steps, `"under way"` or `"done"`. The
+    /// effect of the step is left if this is `"skipped"`, or `"lacking"` because the step has no undo.
     pub state: &'static str,
     /// Whether it is the closure of an `undo_with`, which needs the version of the flow.
     pub needs_function: bool,
@@ -281,6 +283,7 @@ impl StepDetails {
             failures: undo.failures,
             error: unless_empty(undo.error),
         });
+
         Self {
             number: u32::from(place) + 1,
             kind: step.kind.name(),
@@ -339,6 +342,7 @@ impl RunDetails {
             steps,
             ..
         } = history;
+
         let is_failing =
             |step: &StepRecord| step.awaits_undo() && step.undo.as_ref().is_some_and(|undo| undo.failures > 0);
         // Only an operator can tell a child that is slow from one whose answer is lost.

@@ -28,7 +28,8 @@ pub struct StuckList {
     pub stuck: Vec<StuckReport>,
     /// The same, grouped by cause, the most frequent one first.
     pub causes: Vec<StuckCause>,
-    /// The number of all stuck reminders, posts and flows. It is above the length of the list if a group has more than it lists.
+    /// The number of all stuck reminders, posts and flows. It is above the length of the list if a group has more than
+    /// it lists.
     pub count: usize,
     /// Whether there may be even more than `count`.
     pub is_cut: bool,
@@ -40,7 +41,8 @@ pub struct StuckList {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct StuckReport {
-    /// Names it for [`retry`](crate::monitor::Monitor::retry) and [`discard`](crate::monitor::Monitor::discard), on any node.
+    /// Names it for [`retry`](crate::monitor::Monitor::retry) and [`discard`](crate::monitor::Monitor::discard), on any
+    /// node.
     pub key: String,
     /// The type of its entity.
     #[serde(rename = "type")]
@@ -51,7 +53,8 @@ pub struct StuckReport {
     pub kind: &'static str,
     /// The name of a reminder, or of a flow's run.
     pub name: Option<String>,
-    /// The id of the run of a `#[flow]`. Such a run cannot be discarded, but [cancelled](crate::monitor::Monitor::cancel_run).
+    /// The id of the run of a `#[flow]`. Such a run cannot be discarded, but
+    /// [cancelled](crate::monitor::Monitor::cancel_run).
     pub run: Option<String>,
     /// The type of a post's target.
     pub target_type: Option<String>,
@@ -139,6 +142,7 @@ impl StuckReport {
         let reason = pattern(stuck.reason(), ids.into_iter().flatten().map(EntityId::as_str));
         let message = stuck.message().unwrap_or_default();
         let cause = [stuck.entity_type(), kind, message, target_type.as_deref().unwrap_or_default(), &reason];
+
         Self {
             key: format!("{:012x}", stuck.key() >> 16),
             cause: format!("{:08x}", stable_hash_parts(&cause.map(str::as_bytes)) >> 32),
@@ -279,7 +283,8 @@ impl StuckList {
     ///
     /// # Errors
     ///
-    /// Fails with [`MonitorError::NotFound`] if it is not stuck, or with [`MonitorError::Unavailable`] if the list may lack it.
+    /// Fails with [`MonitorError::NotFound`] if it is not stuck, or with [`MonitorError::Unavailable`] if the list may
+    /// lack it.
     pub fn get(&self, key: &str) -> Result<&StuckReport, MonitorError> {
         self.stuck.iter().find(|stuck| stuck.key == key).ok_or_else(|| match self.errors.first() {
             Some(error) => MonitorError::Unavailable(error.clone()),

@@ -32,13 +32,15 @@ pub struct TopReport {
     pub types: Vec<TypeSize>,
     /// The entities with the most requests in the last minute.
     pub busiest: Vec<BusyEntity>,
-    /// The entities whose calls have timed out or found no room in the last minute, or for which at least 16 requests have waited.
+    /// The entities whose calls have timed out or found no room in the last minute, or for which at least 16 requests
+    /// have waited.
     pub overloaded: Vec<OverloadedEntity>,
     /// The entities whose handlers have panicked in the last minute. Nodes before casty 0.1.3 name none.
     pub panicking: Vec<PanickingEntity>,
     /// The largest entities of the last count.
     pub largest: Vec<LargeEntity>,
-    /// When the last count has ended. It reads all states, so it runs in the background, and takes a twentieth of the time at most.
+    /// When the last count has ended. It reads all states, so it runs in the background, and takes a twentieth of the
+    /// time at most.
     pub counted_ms: Option<u64>,
     /// Why some figures are missing.
     pub errors: Vec<String>,

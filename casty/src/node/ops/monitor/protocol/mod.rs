@@ -1,4 +1,5 @@
-//! The questions that a node asks the others for an operator, and their answers. Only nodes that can read level 1 get them.
+//! The questions that a node asks the others for an operator, and their answers. Only nodes that can read level 1 get
+//! them.
 
 #[cfg(feature = "sim")]
 pub(crate) mod samples;
@@ -98,7 +99,8 @@ pub(crate) struct Ranks {
     pub(crate) waiting: Vec<Ranked>,
     /// The calls of this node and its clients that have timed out or found no room.
     pub(crate) failed: Vec<Ranked>,
-    /// The panics of the handlers on this node. They travel in the troubles, because the other fields have the format of a release.
+    /// The panics of the handlers on this node. They travel in the troubles, because the other fields have the format
+    /// of a release.
     #[serde(skip)]
     pub(crate) panicked: Vec<Ranked>,
 }

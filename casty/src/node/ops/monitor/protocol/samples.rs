@@ -35,6 +35,7 @@ pub(crate) fn samples() -> Vec<Query> {
         dead_letters: vec![Event { time_ms: 7, status: Status::Degraded, text: "why".to_owned() }],
         ..Vitals::default()
     };
+
     let chart = Question::Chart { node: Some("a".into()), after_ms: 300 };
     let questions = [
         Question::Vitals,
@@ -47,6 +48,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Question::Notices,
     ];
     let asks = questions.map(|question| Query::Ask { id: 1, question });
+
     let sample = Sample { time_ms: 300, nodes: 1, calls: 2, call_p99_us: Some(300), ..Sample::default() };
     let backup = Some(BackupReport { node: "a".into(), name: "monday".to_owned(), time_ms: 300, bytes: 1 });
     let ranks = Ranks { delivered: vec![((7, "alice".into()), 300)], ..Ranks::default() };
@@ -70,6 +72,7 @@ pub(crate) fn samples() -> Vec<Query> {
         wrong_secrets: crate::net::WrongSecrets { dialled: vec!["a:1".to_owned()], accepted: vec!["b".to_owned()] },
         ..Concerns::default()
     };
+
     let disk = Some(crate::storage::DiskTrouble::IsVerySlow);
     let mirrors = [("reports".to_owned(), [(GroupId(3), Default::default())].into())].into();
     let troubles = Troubles {
@@ -86,6 +89,7 @@ pub(crate) fn samples() -> Vec<Query> {
         losses: vec![Loss { flow: "Pay".to_owned(), until: 300, ..Loss::default() }],
         slow_links: vec![SlowLink { to: NodeKey(300), round_trip_ms: 300, is_avoided: true }],
     };
+
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),

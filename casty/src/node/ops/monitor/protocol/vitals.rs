@@ -108,7 +108,8 @@ pub(crate) struct ProgramState {
     pub(crate) versions: BTreeMap<u32, u32>,
     /// The types of which it has run entities. It may have stored them in its version since they were counted.
     pub(crate) used: BTreeSet<u32>,
-    /// The entities in the groups that it leads, by group and type. It counts only types that some program is too old for.
+    /// The entities in the groups that it leads, by group and type. It counts only types that some program is too old
+    /// for.
     pub(crate) counts: BTreeMap<(GroupId, u32), VersionCounts>,
 }
 

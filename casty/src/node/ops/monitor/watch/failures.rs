@@ -1,7 +1,7 @@
 //! The events that say which calls have failed, from when to when. Pure.
 //!
-//! Each node watches its own calls, and keeps the events that it learns from others. They travel and are saved among other events, whose
-//! format has no kind, so they are recognized by their first words.
+//! Each node watches its own calls, and keeps the events that it learns from others. They travel and are saved among
+//! other events, whose format has no kind, so they are recognized by their first words.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

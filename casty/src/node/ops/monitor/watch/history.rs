@@ -112,7 +112,8 @@ impl History {
         merge(&mut self.deploys, &past.deploys, DEPLOY_EVENTS_MAX);
     }
 
-    /// Ends the inherited outages of nodes that are reachable. Their source may not have seen the return of this node yet.
+    /// Ends the inherited outages of nodes that are reachable. Their source may not have seen the return of this node
+    /// yet.
     fn end_outages(&mut self, now: u64) {
         let reachable = self.nodes.values().filter(|seen| seen.unreachable_since_ms.is_none());
         for id in reachable.map(|seen| seen.id.clone()).collect::<Vec<_>>() {
@@ -333,7 +334,8 @@ impl HistoryWatch {
         history.dead_letters.iter().cloned().chain(history.failures.events_of(self.core.id())).collect()
     }
 
-    /// Returns the events of a report, given the [own events](Self::own_events) of all nodes and the changes of operators.
+    /// Returns the events of a report, given the [own events](Self::own_events) of all nodes and the changes of
+    /// operators.
     pub(crate) fn report(&self, of_nodes: Vec<Event>, changes: Vec<Event>) -> Vec<Event> {
         let mut history = self.history.lock();
         let mut events: Vec<_> = history.events().chain(of_nodes).collect();

@@ -57,7 +57,8 @@ pub(crate) fn set_faults(system: &str, figures: &FaultFigures) {
     }
 }
 
-/// Leads from both names of a message to its wire name. The metrics of handlers have the first name, and those of calls the second.
+/// Leads from both names of a message to its wire name. The metrics of handlers have the first name, and those of calls
+/// the second.
 pub(super) fn name_message(system: &str, entity_type: &str, rust_name: &'static str, wire_name: &'static str) {
     describe_gauge(MESSAGE, "1, with the wire name of each value of the label `message`.");
     for message in [rust_name, wire_name] {

@@ -1,4 +1,5 @@
-//! Reads the processor time and the memory of this process. Only Linux has these files, so other systems have no figures.
+//! Reads the processor time and the memory of this process. Only Linux has these files, so other systems have no
+//! figures.
 
 use std::fs::read_to_string;
 use std::path::Path;

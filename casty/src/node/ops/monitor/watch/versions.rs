@@ -76,7 +76,8 @@ impl VersionWatch {
         counts
     }
 
-    /// Returns whether some program cannot run a newer version, or none can take a snapshot of it. A count reads all rows of the type.
+    /// Returns whether some program cannot run a newer version, or none can take a snapshot of it. A count reads all
+    /// rows of the type.
     fn needs_count(&self, versions: &Versions) -> bool {
         let Some((lowest, highest)) = self.entity_types.programs().versions(versions.tag) else { return false };
         versions.after(lowest).any(|newer| !versions.runs(lowest, newer) || versions.has_events && newer > highest)

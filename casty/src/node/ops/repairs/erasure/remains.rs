@@ -21,7 +21,8 @@ pub struct Remains {
     /// The type of the entity that has the rows.
     #[serde(rename = "type")]
     pub entity_type: String,
-    /// The id of that entity. Replies and unfinished copies of mirrors have none, and neither has the rest of a list with over 100 items.
+    /// The id of that entity. Replies and unfinished copies of mirrors have none, and neither has the rest of a list
+    /// with over 100 items.
     pub id: Option<EntityId>,
     /// The number of rows.
     pub rows: u64,

@@ -17,7 +17,8 @@ use crate::raft::Group;
 /// How long a node may take to search its tables, or to rewrite its files.
 const ERASURE_TASK_MAX: Duration = Duration::from_secs(6 * 3_600);
 
-/// How long a leader waits until callers no longer need its stored replies. A caller says so within two seconds of its last request.
+/// How long a leader waits until callers no longer need its stored replies. A caller says so within two seconds of its
+/// last request.
 const REPLY_WAIT: Duration = Duration::from_secs(5);
 
 /// How often a leader looks whether these replies are gone.
@@ -78,7 +79,8 @@ impl Erasure {
         }
     }
 
-    /// Has the groups of this node end their unused sessions, until the present replies about the subject are gone or the time is over.
+    /// Has the groups of this node end their unused sessions, until the present replies about the subject are gone or
+    /// the time is over.
     async fn drop_replies(&self, subject: Option<&Subject>, except: &BTreeSet<GroupId>) -> Vec<StoredReplies> {
         let mut all = Vec::new();
         for group in self.core.host().groups() {

@@ -94,6 +94,7 @@ impl Selection {
     ) -> Result<(), MonitorError> {
         let name = label(&self.lines.entity_type);
         let unavailable = |why: BoxError| MonitorError::Unavailable(format!("cannot export `{name}`: {}", line(&why)));
+
         let mut is_found = false;
         while let Some(stored) = source.next().map_err(unavailable)? {
             is_found = true;
@@ -117,6 +118,7 @@ impl Selection {
                 add_name(&mut summary.changed_entities, entity);
             }
         }
+
         match &self.needed {
             Some(id) if !is_found => {
                 let place = if self.backup.is_some() { " in the backup" } else { "" };

@@ -40,7 +40,8 @@ pub(crate) enum Order {
     Point,
     /// Its result is the first point of a new base.
     Base,
-    /// Lists the store, and deletes the expired objects and those with lower numbers. Its result is the oldest point that remains.
+    /// Lists the store, and deletes the expired objects and those with lower numbers. Its result is the oldest point
+    /// that remains.
     Review { dropped: u64 },
 }
 
