@@ -8,6 +8,7 @@ mod commands;
 mod dependencies;
 mod guide;
 mod http;
+mod layers;
 mod limits;
 mod logs;
 mod markdown;

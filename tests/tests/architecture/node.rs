@@ -38,7 +38,7 @@ fn no_service_and_no_part_of_the_cluster_reaches_the_whole_node() {
 
 #[test]
 fn the_core_and_the_cluster_name_no_service() {
-    let mut files = files_with(|line| line.contains("services::"));
+    let mut files = files_with(|line| line.contains("services::") || line.contains("ops::") && !line.contains("std::"));
     files.retain(|file| file == "core.rs" || file.starts_with("cluster/"));
     assert!(files.is_empty(), "{files:?}");
 }
@@ -69,4 +69,46 @@ fn the_monitor_only_reads() {
     assert!(files.iter().any(|file| file.starts_with("ops/repairs/")));
     files.retain(|file| file.starts_with("ops/monitor/"));
     assert!(files.is_empty(), "move the change to `ops/repairs`: {files:?}");
+}
+
+#[test]
+fn the_monitor_has_no_hub() {
+    assert_eq!(files_with(|line| line.starts_with("impl Monitoring ")), ["ops/monitor/mod.rs"]);
+    let source = fs::read_to_string(root().join("node/ops/monitor/mod.rs")).unwrap();
+    assert_eq!(source.matches(" fn ").count(), 1, "give the method to the part whose state it uses");
+
+    let mut files = files_with(|line| line.contains(".lock()") || names(line, "Mutex"));
+    files.retain(|file| file.starts_with("ops/handle/") || file == "ops/monitor/mod.rs");
+    assert!(files.is_empty(), "give the state to a part: {files:?}");
+}
+
+#[test]
+fn the_lines_and_the_health_wait_for_nothing() {
+    let mut files = files_with(|line| line.contains(".await") || names(line, "Core"));
+    files.retain(|file| file.starts_with("ops/lines/") || file.starts_with("ops/monitor/health/"));
+    assert!(files.is_empty(), "pass them the values: {files:?}");
+}
+
+#[test]
+fn only_proposals_and_state_machines_ask_other_nodes_by_themselves() {
+    let files = files_with(|line| line.contains("calls().ask") || line.trim() == ".calls()");
+    assert_eq!(files, ["ask/mod.rs", "cluster/proposals.rs", "services/machines/access.rs"], "use `ask`");
+}
+
+#[test]
+fn an_error_is_a_sentence_only_where_a_release_has_made_it_one() {
+    let released = [
+        "pub(crate) type Outcome = Option<Result<Point, String>>;",
+        "pub(crate) type Outcome = Result<Done, String>;",
+        "pub(crate) type Purged = Result<Indexes, String>;",
+        "TookOver(Result<(), String>),",
+        "pub fn entries_of_maps(",
+        "pub fn has_stored(",
+    ];
+    let files = files_with(|line| {
+        let Some((_, rest)) = line.split_once("Result<") else { return false };
+        let is_sentence = rest.contains(", String>") || rest.contains(", &'static str>");
+        is_sentence && !released.iter().any(|start| line.trim().starts_with(start))
+    });
+    assert!(files.is_empty(), "give these errors a type: {files:?}");
 }
