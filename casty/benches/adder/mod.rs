@@ -1,4 +1,4 @@
-//! An actor that adds numbers, which several benches use.
+//! An actor that adds numbers.
 
 use casty::prelude::*;
 

@@ -1,18 +1,15 @@
-//! Measures the file in which a node stores its data: `cargo bench -p casty --bench store [-- PART..]`. The parts are `appends`,
-//! `rows`, `reopen` and `join`.
+//! Measures the file in which a node stores its data: `cargo bench -p casty --bench store [-- PART..]`.
+//! The parts are `reopen` and `join`.
 //!
 //! The file is in the system's folder for temporary files, which should be on a disk. `MEGABYTES` sets the size of the state that
 //! one node sends to another, 1,024 by default.
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a bench may panic and print")]
 
-mod appends;
 mod join;
 mod reopen;
-mod rows;
 
 use std::env;
 use std::path::Path;
-use std::time::Duration;
 
 use casty::storage::{DiskStores, Flushed, Identity, LogPosition, LogStore, StateStore, StoredSnapshot};
 
@@ -23,8 +20,7 @@ fn main() {
     {
         return reopen::fill(folder.as_ref());
     }
-    let parts: [(&str, fn()); 4] =
-        [("appends", appends::run), ("rows", rows::run), ("reopen", reopen::run), ("join", join::run)];
+    let parts: [(&str, fn()); 2] = [("reopen", reopen::run), ("join", join::run)];
     for (name, run) in parts {
         if args.is_empty() || args.iter().any(|arg| arg == name) {
             run();
@@ -52,11 +48,4 @@ fn save(log: &dyn LogStore, state: &dyn StateStore, index: u64, done: Flushed) -
     let through = LogPosition { term: 1, index };
     let snapshot = StoredSnapshot { through, meta: "meta".into(), head: "head".into() };
     log.snapshots().unwrap().save(snapshot, Some(state.freeze()?), done)
-}
-
-fn percentile(sorted: &[Duration], share: f64) -> Duration {
-    sorted
-        .get(((sorted.len() as f64 * share) as usize).min(sorted.len().saturating_sub(1)))
-        .copied()
-        .unwrap_or_default()
 }

@@ -12,14 +12,14 @@ use casty::storage::{Change, LogStore, StateStore, Stores};
 
 use super::{open, save, wait};
 
-pub(super) const ROWS: u64 = 1_000_000;
+const ROWS: u64 = 1_000_000;
 
-pub(super) fn key(number: u64) -> [u8; 8] {
+fn key(number: u64) -> [u8; 8] {
     number.to_be_bytes()
 }
 
 /// Writes all rows, and saves them in between.
-pub(super) fn put(log: &dyn LogStore, state: &dyn StateStore) {
+fn put(log: &dyn LogStore, state: &dyn StateStore) {
     let started = Instant::now();
     for number in 0..ROWS {
         state.write(&[Change::Put(&key(number), &[number as u8; 100])]).unwrap();
