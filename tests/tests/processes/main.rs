@@ -7,6 +7,7 @@
 mod chaos;
 mod cleanup;
 mod faults;
+mod launcher;
 mod network;
 mod replacing;
 mod versions;
