@@ -1,12 +1,12 @@
 //! The nodes.
 
 use std::io;
-use std::process::Stdio;
+use std::process::Command;
 
 use casty::base::BoxError;
 use casty::cluster::{Node, NodeConfig, Tls};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, stdin};
-use tokio::process::{Child, Command};
+use casty_launcher::Process;
+use tokio::io::{AsyncReadExt, stdin};
 
 use super::Worker;
 use super::client::Load;
@@ -51,26 +51,23 @@ fn on_cores(first: usize, last: usize) -> io::Result<Command> {
 
 /// Three processes with one node each. They end when this is dropped.
 pub(super) struct Nodes {
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     addresses: Vec<String>,
 }
 
 impl Nodes {
     pub(super) async fn start() -> io::Result<Self> {
-        let (mut nodes, mut outputs) = (Self { processes: Vec::new(), addresses: Vec::new() }, Vec::new());
+        let mut nodes = Self { processes: Vec::new(), addresses: Vec::new() };
         for number in 1..=3 {
             let mut command = on_cores(0, cores() - 2)?;
             command.args(["node", &number.to_string()]).args(nodes.addresses.first());
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-            let mut process = command.spawn()?;
-            let output = process.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-            let mut lines = BufReader::new(output).lines();
-            nodes.addresses.push(lines.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?);
+            let mut process = Process::start(&mut command)?;
+            nodes.addresses.push(process.stdout.next_line().await.ok_or(io::ErrorKind::UnexpectedEof)?);
             nodes.processes.push(process);
-            outputs.push(lines);
         }
-        for lines in &mut outputs {
-            lines.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+
+        for process in &mut nodes.processes {
+            process.stdout.next_line().await.ok_or(io::ErrorKind::UnexpectedEof)?;
         }
         Ok(nodes)
     }
@@ -82,10 +79,10 @@ impl Nodes {
         if let Some(rate) = load.rate {
             command.args(["--rate", &rate.to_string()]);
         }
-        let mut client = command.args(&self.addresses).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
-        let output = client.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        let (mut lines, mut seconds) = (BufReader::new(output).lines(), Vec::new());
-        while let Some(line) = lines.next_line().await? {
+
+        let mut client = Process::start(command.args(&self.addresses))?;
+        let mut seconds = Vec::new();
+        while let Some(line) = client.stdout.next_line().await {
             let second: Second = serde_json::from_str(&line)?;
             let second = Second { node_bytes: self.largest()?, ..second };
             seconds.push(second);
@@ -100,7 +97,7 @@ impl Nodes {
     /// Returns the memory of the largest node, in bytes.
     fn largest(&self) -> io::Result<u64> {
         let mut largest = 0;
-        for process in self.processes.iter().filter_map(Child::id) {
+        for process in self.processes.iter().map(Process::id) {
             let pages = std::fs::read_to_string(format!("/proc/{process}/statm"))?;
             let resident = pages.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
             largest = largest.max(resident.ok_or(io::ErrorKind::InvalidData)? * PAGE_BYTES);

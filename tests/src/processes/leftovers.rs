@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use casty_launcher::{Signal, send_signal};
 use rustix::mount::{UnmountFlags, unmount};
-use rustix::process::{Pid, Signal, kill_process};
 
 use super::Run;
 use super::command::run;
@@ -53,7 +53,7 @@ fn mounts() -> Vec<String> {
 }
 
 fn kill(pid: &str) {
-    if let Some(pid) = pid.trim().parse().ok().and_then(Pid::from_raw) {
-        let _ = kill_process(pid, Signal::KILL);
+    if let Ok(pid) = pid.trim().parse() {
+        let _ = send_signal(pid, Signal::KILL);
     }
 }

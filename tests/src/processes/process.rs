@@ -1,16 +1,16 @@
-//! Starts, controls, signals and ends the process of one node.
+//! Sends orders and faults to the process of one node, and reports its failures with its log.
 
 use std::collections::HashMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fs, io};
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use casty_launcher::{Lines, Signal};
+use tokio::io::AsyncWriteExt;
+use tokio::process::ChildStdin;
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
@@ -21,7 +21,7 @@ use super::{HarnessError, Log};
 #[derive(Debug)]
 pub struct Process {
     name: String,
-    child: Child,
+    child: casty_launcher::Process,
     /// The standard input of the process. When it is closed, the node stops.
     orders: tokio::sync::Mutex<Option<ChildStdin>>,
     received: Arc<Received>,
@@ -50,19 +50,18 @@ const KILLED_LIMIT: Duration = Duration::from_secs(5);
 
 impl Process {
     /// Starts a node program that logs to the file `log`.
-    pub(super) fn start(name: String, command: std::process::Command, log: PathBuf) -> Result<Self, HarnessError> {
+    pub(super) fn start(name: String, mut command: Command, log: PathBuf) -> Result<Self, HarnessError> {
         let failed = |source| HarnessError::Process { node: name.clone(), action: "start", source };
         let stderr = File::create(&log).map_err(failed)?;
-        let mut command = Command::from(command);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr).kill_on_drop(true);
-        let mut child = command.spawn().map_err(failed)?;
-        let stdout =
-            child.stdout.take().ok_or_else(|| failed(io::Error::other("its standard output is not a pipe")))?;
+        let mut child = casty_launcher::Process::start(command.stderr(stderr)).map_err(failed)?;
+        // A paused node reads no orders, so writing one must not block the thread.
+        let stdin = child.stdin.take().map(ChildStdin::from_std).transpose().map_err(failed)?;
+
         let received = Arc::new(Received::default());
         received.lock().by_number = Some(HashMap::new());
         let (say_ready, ready) = watch::channel(false);
-        tokio::spawn(listen(stdout, received.clone(), say_ready));
-        let orders = tokio::sync::Mutex::new(child.stdin.take());
+        tokio::spawn(listen(child.stdout.clone(), received.clone(), say_ready));
+        let orders = tokio::sync::Mutex::new(stdin);
         Ok(Self { name, child, orders, received, ready, log })
     }
 
@@ -164,11 +163,7 @@ impl Process {
     }
 
     fn signal(&self, signal: Signal, action: &'static str) -> Result<(), HarnessError> {
-        let pid =
-            self.child.id().and_then(|pid| Pid::from_raw(pid as i32)).ok_or_else(|| self.ended("kept running"))?;
-        let failed =
-            |error: rustix::io::Errno| HarnessError::Process { node: self.name.clone(), action, source: error.into() };
-        kill_process(pid, signal).map_err(failed)
+        self.child.signal(signal).map_err(|source| HarnessError::Process { node: self.name.clone(), action, source })
     }
 
     /// Converts the result of waiting: returns the value, or an error if the process has ended or the time limit was exceeded.
@@ -213,9 +208,8 @@ impl Received {
 }
 
 /// Reads the output of a process until it ends.
-async fn listen(stdout: ChildStdout, received: Arc<Received>, ready: watch::Sender<bool>) {
-    let mut lines = BufReader::new(stdout).lines();
-    while let Ok(Some(line)) = lines.next_line().await {
+async fn listen(mut stdout: Lines, received: Arc<Received>, ready: watch::Sender<bool>) {
+    while let Some(line) = stdout.next_line().await {
         match serde_json::from_str(&line) {
             Ok(Said::Ready) => drop(ready.send_replace(true)),
             Ok(Said::Answer(Numbered { number, what })) => {

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
+use casty_launcher::free_ports;
 use casty_tests::cluster::DEADLINE;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -30,7 +31,8 @@ pub(crate) struct Process {
     url: String,
     agent: Agent,
     variables: BTreeMap<&'static str, OsString>,
-    child: Option<Child>,
+    /// Declared before the folder, so that the node is killed before its files are removed.
+    child: Option<casty_launcher::Process>,
     folder: TempDir,
 }
 
@@ -41,11 +43,9 @@ fn agent(tls: TlsConfig) -> Agent {
 impl Process {
     /// Prepares a node that founds a cluster of one.
     pub(crate) fn new(number: usize) -> Self {
-        // On its own address, no outgoing connection takes the ports of a stopped node.
         static NEXT: AtomicU8 = AtomicU8::new(2);
         let host = Ipv4Addr::new(127, 0, 1, NEXT.fetch_add(1, Ordering::Relaxed));
-        let listeners = [(); 2].map(|()| TcpListener::bind((host, 0)).unwrap());
-        let [bind, admin] = listeners.map(|listener| listener.local_addr().unwrap().to_string());
+        let [bind, admin] = free_ports(host).unwrap().map(|port| format!("{host}:{port}"));
         let name = format!("node-{number}");
         let variables = [
             (VARIANT, "plain"),
@@ -117,8 +117,7 @@ impl Process {
         let mut command = Command::new(words.next().unwrap());
         command.args(words).args(["--exact", "program::node", "--nocapture"]).current_dir(&self.folder);
         command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path))).envs(&self.variables);
-        let log = fs::File::options().create(true).append(true).open(self.path("log")).unwrap();
-        self.child = Some(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn().unwrap());
+        self.child = Some(casty_launcher::Process::start(command.stderr(Stdio::piped())).unwrap());
     }
 
     async fn ready(&self) {
@@ -127,10 +126,7 @@ impl Process {
     }
 
     pub(crate) fn kill(&mut self) {
-        if let Some(mut child) = self.child.take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
+        self.child = None;
     }
 
     fn get(&self, path: &str) -> Option<String> {
@@ -145,15 +141,6 @@ impl Process {
             answer.inspect_err(|error| eprintln!("{route}: {error}")).is_ok()
         };
         self.scrape_with("casty_ready", is_accepted).await;
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.kill();
-        if std::thread::panicking() {
-            eprintln!("the log of {}:\n{}", self.name, fs::read_to_string(self.path("log")).unwrap_or_default());
-        }
     }
 }
 

@@ -77,11 +77,7 @@ impl StateMachine for Machine {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node() {
     let Ok(variant) = std::env::var(VARIANT) else { return };
-    // The node ends with the test, which holds its standard input.
-    std::thread::spawn(|| {
-        drop(std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
-        std::process::exit(1)
-    });
+    casty_launcher::exit_with_parent();
     let mut config = NodeConfig::new("127.0.0.1:0");
     if variant == "without-tills" {
         config = config.program(Program::of::<Clerk>().without::<Till>());

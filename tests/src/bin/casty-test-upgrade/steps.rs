@@ -5,20 +5,19 @@ mod meter;
 
 use std::error::Error;
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::Command;
 use std::time::Duration;
 
 use casty::AskError;
 use casty::cluster::{Entities, Node};
 use casty::monitor::Stop;
+use casty_launcher::Process;
 use casty_tests::bank::Account;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 use casty_tests::load::Load;
 use casty_tests::meter::{Advance, Describe};
 use casty_tests::processes::{Network, Processes, Setup};
 use meter::Meter;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
 use tokio::time::{interval, timeout};
 
 /// The number of clients that write all the time.
@@ -56,14 +55,11 @@ fn say(what: &str) {
 async fn split_under(client: &PathBuf) -> Result<(), Box<dyn Error>> {
     let mut cluster = Cluster::start_with(3, |config| config.groups(1)).await;
     cluster.entities::<Account>("account").await;
-    let mut command = Command::new(client);
-    command.arg(cluster.node(0).address()).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-    let mut client = command.spawn()?;
-    let mut lines = BufReader::new(client.stdout.take().ok_or("no output")?).lines();
+    let mut client = Process::start(Command::new(client).arg(cluster.node(0).address()))?;
     let mut writes = async || {
         // The first lines may be from before the last step.
         for _ in 0..5 {
-            timeout(DEADLINE, lines.next_line()).await??.ok_or("the client has ended")?;
+            timeout(DEADLINE, client.stdout.next_line()).await?.ok_or("the client has ended")?;
         }
         Ok::<_, Box<dyn Error>>(())
     };
@@ -74,7 +70,7 @@ async fn split_under(client: &PathBuf) -> Result<(), Box<dyn Error>> {
     writes().await?;
     cluster.crash(0);
     writes().await?;
-    // This closes the input.
+    drop(client.stdin.take());
     assert!(timeout(DEADLINE, client.wait()).await??.success(), "a write of the client has failed");
     Ok(())
 }
