@@ -2,14 +2,13 @@
 
 use std::env;
 use std::fs;
-use std::iter;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{self, Command, Output};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::process::{Command, Output};
 
+use casty_launcher::free_ports;
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::skips::lacks;
@@ -44,7 +43,8 @@ impl Postgres {
         server.write(&data.join("server.crt"), certificate);
         server.write(&data.join("server.key"), key);
         server.write(&data.join("pg_hba.conf"), "local all all trust\nhostssl all all 127.0.0.1/32 trust\n");
-        server.port = Some(free_port());
+        let [port] = free_ports(Ipv4Addr::LOCALHOST).expect("some port is free");
+        server.port = Some(port);
         server.go_on();
         Some(server)
     }
@@ -161,14 +161,6 @@ impl Drop for Postgres {
 /// Returns the connection settings for the server whose socket is in this folder.
 pub fn settings(folder: &Path) -> String {
     format!("host={} user=casty dbname=postgres", folder.display())
-}
-
-/// Returns a free port below the range from which the system assigns ports automatically.
-fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let next = || 20_000 + (7 * process::id() + NEXT.fetch_add(1, Ordering::Relaxed)) as u16 % 12_000;
-    let is_free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    iter::repeat_with(next).find(is_free).expect("some port is free")
 }
 
 /// Returns the folder with the server's programs.

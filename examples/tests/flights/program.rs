@@ -1,13 +1,13 @@
 //! Tests of the whole program, with its processes, kills, planted faults and exit statuses.
 
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use casty_examples::flights::totals::{fold, write_csv};
+use casty_launcher::Process;
 use serde_json::json;
-use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::time::timeout;
 
 use crate::sample::{FIRST_ROW, HEADER, folder, january};
@@ -135,18 +135,12 @@ fn a_single_node_without_a_kill_does_the_job() {
 
 #[tokio::test]
 async fn a_node_exits_when_its_parent_closes_the_input() {
-    let mut node = tokio::process::Command::new(env!("CARGO_BIN_EXE_flights"))
-        .args(["node", "--id", "node-1", "--nodes", "1", "--replicas", "1"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
+    let options = ["node", "--id", "node-1", "--nodes", "1", "--replicas", "1"];
+    let mut node = Process::start(Command::new(env!("CARGO_BIN_EXE_flights")).args(options)).unwrap();
     let deadline = Duration::from_secs(30);
-    let mut output = BufReader::new(node.stdout.take().unwrap()).lines();
-    let listening = timeout(deadline, output.next_line()).await.unwrap().unwrap().unwrap();
+    let listening = timeout(deadline, node.stdout.next_line()).await.unwrap().unwrap();
     assert!(listening.starts_with("LISTENING 127.0.0.1:"), "{listening}");
-    assert_eq!(timeout(deadline, output.next_line()).await.unwrap().unwrap().unwrap(), "READY");
+    assert_eq!(timeout(deadline, node.stdout.next_line()).await.unwrap().unwrap(), "READY");
     drop(node.stdin.take());
     let status = timeout(deadline, node.wait()).await.unwrap().unwrap();
     assert!(status.success(), "{status}");

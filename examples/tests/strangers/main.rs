@@ -2,11 +2,12 @@
 
 #![cfg(test)]
 
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use casty::prelude::*;
 use casty::{AskError, GroupId};
+use casty_launcher::Process;
 use tokio::time::timeout;
 
 /// How long it may take until a node is ready.
@@ -34,22 +35,10 @@ impl Museum {
     }
 }
 
-/// A process that runs a node of the flights program. It is killed when this value is dropped.
-struct Stranger(Child);
-
-impl Stranger {
-    fn start(name: &str, seed: &str) -> Self {
-        let options = ["node", "--id", name, "--nodes", "3", "--replicas", "3", "--seed", seed];
-        let mut program = Command::new(env!("CARGO_BIN_EXE_flights"));
-        Self(program.args(options).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
-    }
-}
-
-impl Drop for Stranger {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// Starts a node of the flights program.
+fn start_stranger(name: &str, seed: &str) -> Process {
+    let options = ["node", "--id", name, "--nodes", "3", "--replicas", "3", "--seed", seed];
+    Process::start(Command::new(env!("CARGO_BIN_EXE_flights")).args(options)).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,7 +48,7 @@ async fn requests_wait_for_the_node_that_has_their_type_and_are_refused_without_
         NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).node_id(name).expected_size(3).seeds([seed])
     };
     let node = Node::start(config("node-1", "127.0.0.1:1")).await.unwrap();
-    let _strangers = [Stranger::start("node-2", &node.address()), Stranger::start("node-3", &node.address())];
+    let _strangers = [start_stranger("node-2", &node.address()), start_stranger("node-3", &node.address())];
     timeout(DEADLINE, node.ready()).await.unwrap().unwrap();
     let observer = Node::start(config("observer", &node.address()).observer()).await.unwrap();
     timeout(DEADLINE, observer.ready()).await.unwrap().unwrap();

@@ -2,13 +2,10 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Output, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use casty_launcher::{Lines, Signal};
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
-use tokio::process::{Child, Command};
-use tokio::sync::watch;
 
 use crate::client::{Response, call, eventually, in_time};
 
@@ -17,42 +14,17 @@ const TOKEN: &str = "0123456789abcdef";
 /// Returns a command that has none of the settings of this process.
 pub(crate) fn shop() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
-    command.env_clear().stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command.env_clear().stderr(Stdio::piped());
     command
 }
 
-pub(crate) fn signal(process: u32, signal: Signal) {
-    kill_process(Pid::from_raw(process as i32).unwrap(), signal).unwrap();
-}
-
-/// The lines that a process has printed so far.
-pub(crate) struct Lines(watch::Receiver<Vec<String>>);
-
-impl Lines {
-    pub(crate) fn of(output: impl AsyncRead + Unpin + Send + 'static) -> Self {
-        let ((sender, receiver), mut lines) = (watch::channel(Vec::new()), BufReader::new(output).lines());
-        tokio::spawn(async move {
-            while let Ok(Some(line)) = lines.next_line().await {
-                eprintln!("{line}");
-                sender.send_modify(|lines| lines.push(line));
-            }
-        });
-        Self(receiver)
-    }
-
-    pub(crate) fn all(&self) -> Vec<String> {
-        self.0.borrow().clone()
-    }
-
-    /// Waits for a line with this text, and returns the rest of the line.
-    pub(crate) async fn after(&self, text: &str) -> String {
-        let rest = |lines: &Vec<String>| lines.iter().find_map(|line| Some(line.split_once(text)?.1.to_owned()));
-        rest(&in_time(self.0.clone().wait_for(|lines| rest(lines).is_some())).await.expect(text)).unwrap()
-    }
+/// Runs a command that is expected to exit by itself.
+pub(crate) async fn output_of(command: Command) -> Output {
+    in_time(tokio::process::Command::from(command).kill_on_drop(true).output()).await.unwrap()
 }
 
 pub(crate) struct Process {
-    pub(crate) child: Child,
+    child: casty_launcher::Process,
     pub(crate) log: Lines,
     admin: SocketAddr,
     /// The address for nodes and clients.
@@ -72,14 +44,10 @@ impl Process {
             ("CASTY_TLS_INSECURE", "true"),
             ("CASTY_HTTP_TOKENS_FILE", "tokens"),
         ]);
-        let mut child = command
-            .env("SHOP_PROVIDER_DIR", "provider")
-            .envs(more.iter().copied())
-            .current_dir(folder)
-            .arg("node")
-            .spawn()
-            .unwrap();
-        let log = Lines::of(child.stderr.take().unwrap());
+        command.env("SHOP_PROVIDER_DIR", "provider").envs(more.iter().copied());
+
+        let child = casty_launcher::Process::start(command.current_dir(folder).arg("node")).unwrap();
+        let log = child.log.clone();
         let admin = log.after("listening for operators address=").await.parse().unwrap();
         let mut process = Self { child, log, admin, address: String::new() };
         let address = |report: Value| {
@@ -116,7 +84,7 @@ impl Process {
     }
 
     pub(crate) fn signal(&self, which: Signal) {
-        signal(self.child.id().unwrap(), which);
+        self.child.signal(which).unwrap();
     }
 
     pub(crate) async fn exit_code(&mut self) -> Option<i32> {

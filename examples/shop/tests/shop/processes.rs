@@ -49,7 +49,8 @@ async fn money_and_seats_add_up_after_each_process_was_killed() {
         for number in 0..3 {
             let before = *visits.borrow();
             drop(visits.subscribe().wait_for(|visits| *visits >= before + 8).await);
-            nodes.remove(0).child.kill().await.unwrap();
+            // Dropping a process kills it.
+            drop(nodes.remove(0));
             let again = Process::start(folder.path(), number, &nodes, &[]).await;
             again.ready().await;
             // After three restarts, none of the client's seeds exists.

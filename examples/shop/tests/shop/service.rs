@@ -2,15 +2,15 @@
 
 use std::net::SocketAddr;
 
+use casty_launcher::{Signal, send_signal};
 use futures_util::future::join_all;
-use rustix::process::Signal;
 use serde_json::json;
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use crate::client::{Connection, JSON, call, eventually, in_time, request};
-use crate::process::{Lines, Process, shop, signal};
+use crate::process::{Process, output_of, shop};
 use crate::systemd::{NOTIFY, listen};
 
 /// Creates shows until the server has closed its port. Each request that was sent must succeed.
@@ -153,7 +153,8 @@ async fn wrong_settings_are_sentences_and_have_their_own_exit_code() {
             .arg("node")
             .envs([("CASTY_BIND", "127.0.0.1:0"), ("CASTY_TLS_INSECURE", "true")])
             .env("RUST_LOG", "off");
-        let output = in_time(command.envs(settings.iter().copied()).output()).await.unwrap();
+        command.envs(settings.iter().copied());
+        let output = output_of(command).await;
         assert_eq!(output.status.code(), Some(78), "{output:?}");
         String::from_utf8(output.stderr).unwrap()
     };
@@ -171,8 +172,8 @@ async fn wrong_settings_are_sentences_and_have_their_own_exit_code() {
 
 #[tokio::test]
 async fn the_reader_of_the_example_can_kill_a_node_and_watch() {
-    let mut demo = shop().spawn().unwrap();
-    let output = Lines::of(demo.stdout.take().unwrap());
+    let mut demo = casty_launcher::Process::start(&mut shop()).unwrap();
+    let output = &demo.stdout;
     let folder = output.after("Their data and logs are in ").await;
     let console = output.after("Console   http://").await;
     let (admin, token) = console.split_once("/#token=").unwrap();
@@ -180,7 +181,7 @@ async fn the_reader_of_the_example_can_kill_a_node_and_watch() {
     let report = async || call(admin, "GET /api/v1/cluster", &[&token], "").await.json();
     eventually(async || (report().await["health"]["status"] == "ok").then_some(())).await;
 
-    signal(output.after("kill -9 ").await.parse().unwrap(), Signal::KILL);
+    send_signal(output.after("kill -9 ").await.parse().unwrap(), Signal::KILL).unwrap();
     output.after("node-3 has ended").await;
     eventually(async || {
         (report().await["health"]["headline"] == "node-3 is unreachable. All groups answer.").then_some(())
@@ -194,13 +195,13 @@ async fn the_reader_of_the_example_can_kill_a_node_and_watch() {
     };
     let before = eventually(async || sold().await).await;
     eventually(async || sold().await.filter(|sold| *sold > before)).await;
-    assert!(!output.all().concat().contains("AUDIT FAILED"));
+    assert!(!output.all().concat().contains("AUDIT FAILED"), "{:#?}", output.all());
 
     // The provider charges a card, and no wallet gets the money.
     std::fs::write(format!("{}/provider/00.1000000", folder.trim_end_matches('.')), "").unwrap();
     output.after("AUDIT FAILED: customers have spent ").await;
 
-    signal(demo.id().unwrap(), Signal::INT);
+    demo.signal(Signal::INT).unwrap();
     assert!(in_time(demo.wait()).await.unwrap().success());
     assert!(TcpStream::connect(admin).await.is_err() && !std::fs::exists(folder.trim_end_matches('.')).unwrap());
 }

@@ -1,14 +1,14 @@
 //! The shop as systemd sees it: its messages, its watchdog, the priorities in its journal, and SIGHUP.
 
+use std::io::{self, Write};
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
-use rustix::process::Signal;
-use tokio::io::AsyncWriteExt;
-use tokio::net::{UnixDatagram, UnixStream};
+use casty_launcher::{Lines, Signal};
+use tokio::net::UnixDatagram;
 
-use crate::client::{call, eventually, in_time};
-use crate::process::{Lines, Process, shop};
+use crate::client::{call, eventually};
+use crate::process::{Process, output_of, shop};
 
 /// The variable that sends the messages of a process to [`listen`].
 pub(crate) const NOTIFY: (&str, &str) = ("NOTIFY_SOCKET", "systemd");
@@ -16,11 +16,11 @@ pub(crate) const NOTIFY: (&str, &str) = ("NOTIFY_SOCKET", "systemd");
 /// Collects the assignments that the processes in this folder send to systemd.
 pub(crate) fn listen(folder: &Path) -> Lines {
     let socket = UnixDatagram::bind(folder.join(NOTIFY.1)).unwrap();
-    let (mut writer, reader) = tokio::io::duplex(4096);
+    let (reader, mut writer) = io::pipe().unwrap();
     tokio::spawn(async move {
         let mut message = [0; 4096];
         while let Ok(length) = socket.recv(&mut message).await {
-            writer.write_all(&message[..length]).await.unwrap();
+            writer.write_all(&message[..length]).unwrap();
         }
     });
     Lines::of(reader)
@@ -64,7 +64,9 @@ async fn systemd_gets_all_mistakes_of_the_settings_on_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let systemd = listen(folder.path());
     let settings = [NOTIFY, ("CASTY_REMOVE_AFTER", "600"), ("CASTY_HTTP_BACKUP_KEEP", "all")];
-    in_time(shop().arg("node").envs(settings).current_dir(&folder).output()).await.unwrap();
+    let mut command = shop();
+    command.arg("node").envs(settings).current_dir(&folder);
+    output_of(command).await;
     let status = systemd.after("STATUS=Failed: ").await;
     assert!(status.contains("CASTY_REMOVE_AFTER") && status.contains("CASTY_HTTP_BACKUP_KEEP"), "{status}");
 }
@@ -81,9 +83,8 @@ async fn output_of_a_failed_start(stderr_is_journal: bool) -> Vec<String> {
     // Nobody listens at the socket, which causes the warning. The missing file fails the setup.
     command.envs([NOTIFY, ("CASTY_SHOP_TOKENS_FILE", "missing")]);
     command.envs([("CASTY_BIND", "127.0.0.1:0"), ("CASTY_TLS_INSECURE", "true")]);
-    let _node = command.spawn().unwrap();
-    journal.set_nonblocking(true).unwrap();
-    let output = Lines::of(UnixStream::from_std(journal).unwrap());
+    let _node = casty_launcher::Process::start(&mut command).unwrap();
+    let output = Lines::of(journal);
     output.after("error: ").await;
     output.all()
 }

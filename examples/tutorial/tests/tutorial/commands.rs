@@ -4,12 +4,13 @@
 //! `…` stands for any text.
 
 use std::env;
+use std::io::Write;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{self, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
+use casty_launcher::Process;
 
 use crate::client::in_time;
 use crate::page::{Block, blocks, chapters, docs, package};
@@ -29,7 +30,7 @@ async fn the_commands_print_what_the_pages_say_in_bash() {
 
 #[tokio::test]
 async fn the_commands_print_what_the_pages_say_in_zsh() {
-    if process::Command::new("zsh").arg("--version").output().is_err() {
+    if Command::new("zsh").arg("--version").output().is_err() {
         return lacks("zsh", ".ci/zsh");
     }
     replay_in("zsh").await;
@@ -67,8 +68,7 @@ fn an_output_fits_only_with_all_its_text_in_order() {
 }
 
 struct Shell {
-    child: Child,
-    output: Lines<BufReader<ChildStdout>>,
+    child: Process,
     /// Takes the place of 127.0.0.1, so that the ports of the pages are free.
     address: String,
 }
@@ -80,10 +80,10 @@ impl Shell {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", format!("{}:{}", built.display(), env::var("PATH").unwrap()));
         command.env("BUILT", built).env("SOURCES", package()).current_dir(folder);
-        let mut child = command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        let [_, high, middle, low] = child.id().unwrap().to_be_bytes();
-        Self { child, output, address: format!("127.{}.{middle}.{low}", high + 1) }
+        // The nodes join the process group of the shell, so they are killed with it.
+        let child = Process::start(command.process_group(0)).unwrap();
+        let [_, high, middle, low] = child.id().to_be_bytes();
+        Self { child, address: format!("127.{}.{middle}.{low}", high + 1) }
     }
 
     async fn replay(&mut self, blocks: &[Block]) {
@@ -121,23 +121,14 @@ impl Shell {
     async fn run(&mut self, command: &str) -> String {
         let command = command.replace("127.0.0.1", &self.address);
         let script = format!("{{\n{command}\n}} </dev/null 2>&1\necho\necho '{END}'\n");
-        self.child.stdin.as_mut().unwrap().write_all(script.as_bytes()).await.unwrap();
+        self.child.stdin.as_mut().unwrap().write_all(script.as_bytes()).unwrap();
         let mut output = String::new();
         loop {
-            let line = in_time(self.output.next_line()).await.unwrap().expect("the shell has ended");
+            let line = in_time(self.child.stdout.next_line()).await.expect("the shell has ended");
             if line == END {
                 return output.replace(&self.address, "127.0.0.1");
             }
             output.extend([&line, "\n"]);
-        }
-    }
-}
-
-impl Drop for Shell {
-    fn drop(&mut self) {
-        // The nodes are in the process group of the shell.
-        if let Some(group) = self.child.id() {
-            let _ = process::Command::new("bash").args(["-c", &format!("kill -KILL -- -{group}")]).status();
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The programs of the README print what it says, also after a restart or a kill.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Instant;
 
+use casty_launcher::Process;
 use tempfile::tempdir;
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -50,10 +50,10 @@ async fn each_transfer_happens_once_wherever_the_program_is_killed() {
 
     for kill in 1..=KILLS {
         let folder = tempdir().unwrap();
-        let mut program = Command::new(TRANSFER).current_dir(&folder).stdout(Stdio::null()).spawn().unwrap();
-        if timeout(whole_run * kill / KILLS, program.wait()).await.is_err() {
-            program.kill().await.unwrap();
-        }
+        let mut program = Process::start(std::process::Command::new(TRANSFER).current_dir(&folder)).unwrap();
+        // The drop kills the program, unless it has already finished.
+        let _ = timeout(whole_run * kill / KILLS, program.wait()).await;
+        drop(program);
         assert_eq!(shown, [output_of(TRANSFER, folder.path()).await], "after kill {kill}");
     }
 }
