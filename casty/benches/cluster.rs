@@ -6,11 +6,12 @@
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a bench may panic and print")]
 
 use std::env;
-use std::io::{self, BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::future;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use casty::prelude::*;
+use casty_launcher::{Process, exit_with_parent};
 use futures_util::future::join_all;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
@@ -43,7 +44,7 @@ fn main() {
             took[times - 1]
         );
     }
-    let used = idle_processes();
+    let used = runtime().block_on(idle_processes());
     println!("{IDLE_NODES} idle nodes: {used:.2?} % of a core");
 }
 
@@ -76,6 +77,7 @@ async fn form(size: usize) -> Duration {
 
 /// Runs one of the idle nodes in this process. Prints the address of the node, and then its processor time in percent of a core.
 async fn idle(number: usize, seed: &str) {
+    exit_with_parent();
     let node = start(number, IDLE_NODES, seed).await;
     println!("{}", node.address());
     node.ready().await.unwrap();
@@ -83,37 +85,28 @@ async fn idle(number: usize, seed: &str) {
     let before = cpu_time();
     sleep(MEASURED).await;
     println!("{}", 100.0 * (cpu_time() - before).as_secs_f64() / MEASURED.as_secs_f64());
-    // The parent closes the input after all nodes have measured.
-    tokio::task::spawn_blocking(|| io::read_to_string(io::stdin())).await.unwrap().unwrap();
+    // The other nodes may still be measuring.
+    future::pending().await
 }
 
-fn idle_processes() -> Vec<f64> {
+async fn idle_processes() -> Vec<f64> {
     let mut seed = NO_SEED.to_owned();
     let mut nodes = Vec::new();
     for number in 1..=IDLE_NODES {
-        let mut process = Command::new(env::current_exe().unwrap())
-            .args(["idle", &number.to_string(), &seed])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
-        let address = output.next().unwrap().unwrap();
+        let mut command = Command::new(env::current_exe().unwrap());
+        let mut node = Process::start(command.args(["idle", &number.to_string(), &seed])).unwrap();
+        let address = node.stdout.next_line().await.unwrap();
         if number == 1 {
             seed = address;
         }
-        nodes.push((process, output));
+        nodes.push(node);
     }
-    let used = nodes.iter_mut().map(|(_, output)| output.next().unwrap().unwrap().parse().unwrap()).collect();
-    for (process, _) in &mut nodes {
-        end(process);
+
+    let mut used = Vec::new();
+    for node in &mut nodes {
+        used.push(node.stdout.next_line().await.unwrap().parse().unwrap());
     }
     used
-}
-
-fn end(process: &mut Child) {
-    drop(process.stdin.take());
-    process.wait().unwrap();
 }
 
 #[cfg(not(unix))]

@@ -4,13 +4,13 @@
 //! The folders are in the system's folder for temporary files, which `TMPDIR` can change.
 #![expect(clippy::unwrap_used, clippy::print_stdout, reason = "a bench may panic and print")]
 
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, future};
 
 use casty::prelude::*;
+use casty_launcher::{Process, exit_with_parent};
 use futures_util::{StreamExt, stream};
 
 const NODES: usize = 3;
@@ -50,10 +50,10 @@ async fn main() {
     }
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env::current_exe().unwrap());
-    let mut process = command.arg("fill").arg(folder.path()).stdout(Stdio::piped()).spawn().unwrap();
-    println!("{}", BufReader::new(process.stdout.take().unwrap()).lines().next().unwrap().unwrap());
-    process.kill().unwrap();
-    process.wait().unwrap();
+    let mut process = Process::start(command.arg("fill").arg(folder.path())).unwrap();
+    println!("{}", process.stdout.next_line().await.unwrap());
+    // Dropping the process kills it.
+    drop(process);
 
     let started = Instant::now();
     let (nodes, registers) = start(folder.path()).await;
@@ -69,6 +69,7 @@ async fn main() {
 
 /// The other process. It writes its number to each entity, prints one line, and waits until it is killed.
 async fn fill(folder: &Path) {
+    exit_with_parent();
     let (_nodes, registers) = start(folder).await;
     let started = Instant::now();
     let write = async |number: usize| registers.entity(number.to_string()).put(number).await.unwrap();

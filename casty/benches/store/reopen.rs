@@ -1,14 +1,14 @@
 //! Measures how long a node takes to open a file with many entities.
 
 use std::env;
-use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use casty::GroupId;
 use casty::storage::{Change, LogStore, StateStore, Stores};
+use casty_launcher::{Process, exit_with_parent};
 
 use super::{open, save, wait};
 
@@ -32,6 +32,7 @@ fn put(log: &dyn LogStore, state: &dyn StateStore) {
 
 /// Writes all rows, and then waits until the process is killed. This is the other process of the bench.
 pub(super) fn fill(folder: &Path) {
+    exit_with_parent();
     let stores = open(folder, "node");
     put(&*stores.log(GroupId(1)).unwrap(), &*stores.state(GroupId(1)).unwrap());
     println!("done");
@@ -43,11 +44,12 @@ pub(super) fn fill(folder: &Path) {
 pub(super) fn run() {
     let folder = tempfile::tempdir().unwrap();
     let mut command = Command::new(env::current_exe().unwrap());
-    let mut process = command.arg("fill").arg(folder.path()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
-    while lines.next().unwrap().unwrap() != "done" {}
-    process.kill().unwrap();
-    process.wait().unwrap();
+    let mut process = Process::start(command.arg("fill").arg(folder.path())).unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    while runtime.block_on(process.stdout.next_line()).unwrap() != "done" {}
+    // Dropping the process kills it.
+    drop(process);
+
     let bytes = std::fs::metadata(folder.path().join("casty.redb")).unwrap().len();
     for after in ["a kill", "an orderly stop"] {
         let started = Instant::now();

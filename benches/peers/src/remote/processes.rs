@@ -1,8 +1,9 @@
 //! The two processes of an echo.
 
-use std::io::{self, BufRead, BufReader, Read};
-use std::process::{Child, Command, Stdio};
-use std::thread;
+use std::io;
+use std::process::{Command, Stdio};
+
+use casty_launcher::{Process, exit_with_parent};
 
 use super::competitors::Entry;
 use crate::Failure;
@@ -12,30 +13,20 @@ use crate::meter::{Sample, Stopwatch};
 pub struct Responder {
     /// The line that the process has printed, with which a client can connect to it.
     pub endpoint: String,
-    process: Child,
+    process: Process,
 }
 
 impl Responder {
-    fn start(entry: &Entry) -> Result<Self, Failure> {
-        let mut process = this_program(&["--responder", entry.name])?.stdin(Stdio::piped()).spawn()?;
-        let mut endpoint = String::new();
-        if let Some(out) = process.stdout.take() {
-            BufReader::new(out).read_line(&mut endpoint)?;
-        }
-        Ok(Self { endpoint: endpoint.trim_end().to_owned(), process })
+    #[tokio::main(flavor = "current_thread")]
+    async fn start(entry: &Entry) -> Result<Self, Failure> {
+        let mut process = Process::start(&mut this_program(&["--responder", entry.name])?)?;
+        let endpoint = process.stdout.next_line().await.ok_or("the responder exited before it printed its endpoint")?;
+        Ok(Self { endpoint, process })
     }
 
     /// Starts to measure the time, and the processor time of both processes.
     pub fn watch(&self) -> Stopwatch {
         Stopwatch::with(self.process.id())
-    }
-}
-
-impl Drop for Responder {
-    fn drop(&mut self) {
-        // The process exits at the end of its input.
-        drop(self.process.stdin.take());
-        let _ = self.process.wait();
     }
 }
 
@@ -68,7 +59,7 @@ impl Role {
     /// Runs the role of this process. Returns `false` if the process has none.
     pub fn run(&self) -> Result<bool, Failure> {
         if let Some(entry) = self.responder.as_deref().and_then(Entry::named) {
-            end_with_stdin();
+            exit_with_parent();
             (entry.answer)();
             return Ok(true);
         }
@@ -78,14 +69,6 @@ impl Role {
         println!("{}", serde_json::to_string(&sample)?);
         Ok(true)
     }
-}
-
-/// Exits the process when its parent closes the standard input.
-fn end_with_stdin() {
-    thread::spawn(|| {
-        let _ = io::stdin().read_to_end(&mut Vec::new());
-        std::process::exit(0);
-    });
 }
 
 fn this_program(arguments: &[&str]) -> io::Result<Command> {

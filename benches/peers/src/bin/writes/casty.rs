@@ -1,17 +1,17 @@
 //! Three nodes with the default settings. The callers share one client.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use casty::cluster::{Client, ClientConfig};
 use casty::data::Map;
 use casty::prelude::*;
-use rustix::process::Signal;
+use casty_launcher::{Process, free_ports, once_started};
 use tokio::task::JoinSet;
 
 use crate::Failure;
 use crate::load::{Caller, LINE_BYTES, Load, ORDERS_EACH, REGISTERS};
-use crate::processes::{Server, free_ports, once_started};
 
 #[persistent]
 struct Register {
@@ -106,7 +106,7 @@ async fn place_orders(orders: &Entities<Order>) -> Result<(), Failure> {
 
 /// Without a folder, the nodes keep their state in memory.
 pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) -> Result<Vec<String>, Failure> {
-    let ports = free_ports(3)?;
+    let ports = free_ports::<3>(Ipv4Addr::LOCALHOST)?;
     let mut links = load.links();
     let address = |port: &u16| format!("127.0.0.1:{port}");
     let seeds: Vec<_> = links.to(&ports).await?.iter().map(address).collect();
@@ -116,7 +116,7 @@ pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) 
         command.args(["--listen", &address(port), "--advertise", &seeds[number], "--seeds", &seeds.join(",")]);
         command.args(folder.map(|folder| format!("--data={}/{number}", folder.display())));
         command.args(groups.map(|groups| format!("--groups={groups}")));
-        servers.push(Server::start(&mut command, Signal::KILL)?);
+        servers.push(Process::start(command.stderr(Stdio::null()))?);
     }
     let client =
         once_started(async || Ok(Client::connect(ClientConfig::new(&seeds).tls(Tls::insecure())).await?)).await?;

@@ -2,17 +2,17 @@
 //!
 //! The gRPC messages are encoded by hand, because the clients of etcd need `protoc` to build.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use bytes::Bytes;
+use casty_launcher::{Process, free_ports, once_started};
 use h2::client::SendRequest;
-use rustix::process::Signal;
 use tokio::net::TcpStream;
 
 use crate::Failure;
 use crate::load::{Caller, Load};
-use crate::processes::{Server, free_ports, once_started};
 
 #[derive(Clone)]
 struct Connection(SendRequest<Bytes>);
@@ -79,7 +79,7 @@ impl Caller for Connection {
 }
 
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
-    let (ports, url) = (free_ports(6)?, |port| format!("http://127.0.0.1:{port}"));
+    let (ports, url) = (free_ports::<6>(Ipv4Addr::LOCALHOST)?, |port| format!("http://127.0.0.1:{port}"));
     let (for_clients, for_peers) = ports.split_at(3);
     let mut links = load.links();
     let reached = links.to(&ports).await?;
@@ -91,7 +91,7 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
         command.current_dir(folder).args(["--name", &by_peer.to_string(), "--initial-cluster", &all.join(",")]);
         command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
         command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(by_peer)]);
-        servers.push(Server::start(&mut command, Signal::KILL)?);
+        servers.push(Process::start(command.stderr(Stdio::null()))?);
     }
     let to_leader = once_started(async || {
         for port in by_clients {

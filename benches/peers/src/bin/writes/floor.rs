@@ -8,16 +8,15 @@ use std::fs::File;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use rustix::process::Signal;
+use casty_launcher::{Process, free_ports, once_started};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::Failure;
 use crate::load::{Caller, Load, REGISTERS};
-use crate::processes::{Server, free_ports, once_started};
 
 /// The size of a write in bytes.
 const RECORD: usize = 64;
@@ -44,7 +43,7 @@ impl Caller for Writes {
 }
 
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
-    let ports = free_ports(3)?;
+    let ports = free_ports::<3>(Ipv4Addr::LOCALHOST)?;
     let mut links = load.links();
     let reached = links.to(&ports).await?;
     let mut servers = Vec::new();
@@ -55,7 +54,7 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
         if number == 0 {
             command.args(reached[1..].iter().map(|port| format!("--follower={port}")));
         }
-        servers.push(Server::start(&mut command, Signal::KILL)?);
+        servers.push(Process::start(command.stderr(Stdio::null()))?);
     }
     let (writes, queue) = mpsc::unbounded_channel();
     tokio::spawn(call(connect(reached[0]).await?, queue));

@@ -9,7 +9,6 @@ mod floor;
 mod links;
 mod load;
 mod postgres;
-mod processes;
 
 use std::io::Write;
 use std::time::{Duration, Instant};

@@ -1,17 +1,18 @@
 //! A primary and two standbys, of which either one has to sync each commit. Each caller has a connection and prepared statements.
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::chown;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use rustix::process::{Signal, geteuid};
+use casty_launcher::{Process, Signal, free_ports, once_started};
+use rustix::process::geteuid;
 use tokio_postgres::{Client, NoTls, Statement};
 
 use crate::Failure;
 use crate::load::{Caller, LINE_BYTES, Load, ORDERS_EACH, REGISTERS};
-use crate::processes::{Server, free_ports, once_started};
 
 /// The user `nobody`. The server refuses to run as root.
 const NOBODY: u32 = 65_534;
@@ -86,19 +87,18 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
     if geteuid().is_root() {
         chown(folder, Some(NOBODY), Some(NOBODY))?;
     }
-    let ports = free_ports(3)?;
-    let start = |port| Server::start(&mut command(folder, &format!("postgres -D {port} -p {port}")), Signal::QUIT);
+    let ports = free_ports::<3>(Ipv4Addr::LOCALHOST)?;
     let primary = ports[0];
     let mut links = load.links();
     let reached = links.to(&ports).await?[0];
     run(folder, &format!("initdb -U bench -A trust -E UTF8 --locale=C -D {primary}"))?;
     let settings = folder.join(format!("{primary}/postgresql.conf"));
     fs::write(&settings, fs::read_to_string(&settings)? + SETTINGS)?;
-    let mut servers = vec![start(primary)?];
+    let mut servers = vec![start(folder, primary)?];
     let admin = once_started(async || connect(primary).await).await?;
     for standby in &ports[1..] {
         run(folder, &format!("pg_basebackup -h 127.0.0.1 -p {reached} -U bench -R -c fast -D {standby}"))?;
-        servers.push(start(*standby)?);
+        servers.push(start(folder, *standby)?);
     }
     once_started(async || {
         match admin.query("SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'", &[]).await?.len() {
@@ -120,6 +120,12 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
         Ok(Connection { client, update, select })
     })
     .await
+}
+
+fn start(folder: &Path, port: u16) -> Result<Process, Failure> {
+    let mut command = command(folder, &format!("postgres -D {port} -p {port}"));
+    // SIGKILL would leave the server's children running.
+    Ok(Process::start(command.stderr(Stdio::null()))?.drop_signal(Signal::QUIT))
 }
 
 async fn connect(port: u16) -> Result<Client, Failure> {
