@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from launcher import Process, free_address, retry, wait_until
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
 PROGRAMS = Path(sys.argv[1])
@@ -139,16 +140,10 @@ def check_runbooks() -> None:
             assert f"`{rule['alert']}`" in index, rule
 
 
-def free_addresses(count: int) -> list[str]:
-    with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in sockets]
-
-
 @contextmanager
 def cluster(work: Path) -> Iterator[tuple[str, str]]:
     """Runs three nodes as systemd would, with other addresses and paths. Yields the admin and API URLs of the first."""
-    addresses = free_addresses(9)
+    addresses = [free_address() for _ in range(9)]
     nodes, admins, apis = addresses[:3], addresses[3:6], addresses[6:]
     (work / "archive").mkdir()
     with ExitStack() as stack:
@@ -180,8 +175,8 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "CASTY_LINK_TIMEOUT": "10s",
                 "RUST_LOG": "warn",
             }
-            processes.append(stack.enter_context(subprocess.Popen([PROGRAMS / "shop", "node"], env=variables)))
-            stack.callback(processes[-1].kill)
+            process = Process([PROGRAMS / "shop", "node"], work / f"node-{index}.log", env=variables)
+            processes.append(stack.enter_context(process))
         for _ in processes:
             while b"READY=1" not in systemd.recv(4096):
                 pass
@@ -266,10 +261,8 @@ def check_archive(work: Path, admin: str) -> None:
 
 
 def wait_for_gauge(admin: str, name: str, value: int) -> None:
-    deadline = time.monotonic() + 30
-    while not re.search(rf"^{name}\S* {value}$", get(f"{admin}/metrics"), re.MULTILINE):
-        assert time.monotonic() < deadline, f"{name} does not become {value}"
-        time.sleep(0.5)
+    sample = re.compile(rf"^{name}\S* {value}$", re.MULTILINE)
+    wait_until(f"{name} is {value}", lambda: bool(sample.search(get(f"{admin}/metrics"))), seconds=30)
 
 
 def queries() -> list[str]:
@@ -298,11 +291,13 @@ def check_metrics(work: Path, admin: str) -> None:
     rules = [{"record": f"query:{index}", "expr": query} for index, query in enumerate(queries())]
     (work / "queries.yml").write_text(json.dumps({"groups": [{"name": "queries", "rules": rules}]}))
     run("promtool", "check", "rules", work / "queries.yml")
-    deadline = time.monotonic() + 30
-    while missing := missing_in(scrape := get(f"{admin}/metrics")):
-        assert time.monotonic() < deadline, f"the node does not export {sorted(missing)}"
-        time.sleep(0.5)
-    run("promtool", "check", "metrics", stdin=scrape)
+
+    def check_exported() -> None:
+        missing = missing_in(get(f"{admin}/metrics"))
+        assert not missing, f"the node does not export {sorted(missing)}"
+
+    retry(check_exported, (AssertionError,), seconds=30)
+    run("promtool", "check", "metrics", stdin=get(f"{admin}/metrics"))
 
 
 def main() -> None:

@@ -10,9 +10,6 @@ from incidents import INCIDENTS, NotStagedError
 from pages import RUNBOOKS, CheckError, read_blocks, read_role
 from stage import Stage
 
-# The ports are below those that the system gives out, so no other connection takes the port of a node that restarts.
-FIRST_PORT = 24000
-PORTS_OF_PAGE = 20
 # The nodes mostly wait for timers.
 PAGES_AT_ONCE = 3
 
@@ -21,9 +18,8 @@ def check_page(name: str, programs: Path, work: Path) -> int:
     """Follows a page through all its incidents, and returns the number of its blocks."""
     page = RUNBOOKS / f"{name}.md"
     blocks = read_blocks(page)
-    first_port = FIRST_PORT + PORTS_OF_PAGE * list(INCIDENTS).index(name)
     for incident in INCIDENTS[name]:
-        stage = Stage(work / incident.__name__, programs, first_port, blocks, read_role(page))
+        stage = Stage(work / incident.__name__, programs, blocks, read_role(page))
         try:
             incident(stage)
         except (CheckError, OSError) as error:

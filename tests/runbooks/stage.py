@@ -13,6 +13,8 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
+import launcher
+
 from database import Database
 from pages import RUNBOOKS, VARIABLE, Block, CheckError, match_output, read_blocks
 
@@ -32,17 +34,13 @@ LOOKS = re.compile(r"casty (status|calls|top|stuck|mirror|entity \S+ \S+)( --tok
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT
-    while not condition():
-        if time.monotonic() > deadline:
-            raise CheckError(f"waited in vain until {what}")
-        time.sleep(0.3)
+    launcher.wait_until(what, condition, TIMEOUT)
 
 
 class Stage:
     """Runs the blocks of one page, and gives an incident the means to break the cluster."""
 
-    def __init__(self, folder: Path, programs: Path, first_port: int, blocks: list[Block], role: str) -> None:
+    def __init__(self, folder: Path, programs: Path, blocks: list[Block], role: str) -> None:
         self.folder = folder
         self.programs = programs
         self.blocks = blocks
@@ -50,7 +48,7 @@ class Stage:
         self.desk = folder / "desk"
         self.database = Database()
         names = [f"{machine}.example.org:{port}" for machine in MACHINES for port in PORTS]
-        self.addresses = {name: f"127.0.0.1:{first_port + index}" for index, name in enumerate(names)}
+        self.addresses = {name: launcher.free_address() for name in names}
         self.variables = {
             "PATH": f"{HERE / 'bin'}:{programs}:{os.environ['PATH']}",
             "LC_ALL": "C.UTF-8",
@@ -233,7 +231,7 @@ class Stage:
 
     def last_log_lines(self) -> str:
         logs = sorted(self.folder.glob("node-*/log"))
-        return "".join(f"--- {log.parent.name}\n{''.join(log.read_text().splitlines(True)[-10:])}" for log in logs)
+        return "\n".join(launcher.log_tail(log) for log in logs)
 
     def close(self) -> None:
         for machine in MACHINES:

@@ -2,8 +2,9 @@
 
 from pathlib import Path
 
+from launcher import free_address
+
 from cgroup import MemoryLimit
-from network import free_port
 from system import FILL_SECONDS, START_SECONDS, Load, ProcessError, System, ask, receive
 
 
@@ -12,7 +13,7 @@ class Casty(System):
 
     def start(self, program: Path, nodes: int, *, embedded: bool = False) -> None:
         """Starts a new cluster. Embedded callers share the process of the first node, and others have a client."""
-        addresses = ",".join(f"127.0.0.1:{free_port()}" for _ in range(nodes))
+        addresses = ",".join(free_address() for _ in range(nodes))
         self.nodes = [
             self.spawn([program, "node", self.folder / str(number), number, addresses], talks=True)
             for number in range(nodes)
@@ -27,7 +28,7 @@ class Casty(System):
     def open(self, program: Path, data: Path, memory: int, limit: MemoryLimit | None = None) -> None:
         """Starts one node on a folder that may have data, with the settings for this many bytes of memory."""
         self.data = data
-        address = f"127.0.0.1:{free_port()}"
+        address = free_address()
         prefix = limit.prefix() if limit else []
         self.nodes = [self.spawn([*prefix, program, "node", data, 0, address, memory], talks=True)]
         receive(self.nodes[0], START_SECONDS)

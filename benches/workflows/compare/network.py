@@ -1,13 +1,9 @@
 """Keeps the peers in a network that has only loopback, because Restate looks for a newer release at each start."""
 
-import itertools
 import os
 import socket
 import subprocess
 import sys
-
-# Below the ports that Linux gives to outgoing connections, which could take one before its server has started.
-_ports = itertools.count(23_500)
 
 
 class NotIsolatedError(Exception):
@@ -39,17 +35,6 @@ def isolate() -> None:
     except (OSError, subprocess.CalledProcessError):
         return
     os.execvp(command[0], [*command, *sys.argv])
-
-
-def free_port() -> int:
-    """Returns a port that is free on loopback, and was not returned before."""
-    while True:
-        port = next(_ports)
-        try:
-            socket.create_server(("127.0.0.1", port)).close()
-        except OSError:
-            continue
-        return port
 
 
 if __name__ == "__main__":

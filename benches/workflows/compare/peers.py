@@ -3,7 +3,8 @@
 import json
 import urllib.request
 
-from network import free_port
+from launcher import free_address, free_port
+
 from postgres import Database
 from system import CONDA, PEERS, System, once_started
 
@@ -39,7 +40,7 @@ TEMPORAL_SETTINGS = [
 
 
 def start_restate(system: System) -> None:
-    admin = f"127.0.0.1:{free_port()}"
+    admin = free_address()
     ingress_port = free_port()
     service_port = free_port()
     places = {

@@ -4,7 +4,8 @@ import os
 import signal
 from pathlib import Path
 
-from network import free_port
+from launcher import free_port
+
 from system import CONDA, TARGETS, System, once_started
 
 NOBODY = 65_534

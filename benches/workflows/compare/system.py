@@ -4,15 +4,15 @@ import json
 import os
 import select
 import signal
-import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self, TypeAlias
+from typing import Self
+
+from launcher import Process, log_tail, retry
 
 import network
 
@@ -25,8 +25,6 @@ TARGETS = 4096
 START_SECONDS = 120
 ANSWER_SECONDS = 180
 FILL_SECONDS = 3600
-
-Process: TypeAlias = subprocess.Popen[str]
 
 
 class ProcessError(Exception):
@@ -66,7 +64,7 @@ class System:
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
         with self._cleanup:
             if isinstance(error, Exception):
-                print(f"The log of {self.name} ends with:\n{self._log.read_text()[-3000:]}", file=sys.stderr)
+                print(f"The log of {self.name} ends with:\n{log_tail(self._log)}", file=sys.stderr)
 
     def spawn(
         self,
@@ -78,26 +76,15 @@ class System:
         stop: signal.Signals = signal.SIGKILL,
     ) -> Process:
         """Starts a process. This is the only place that runs a program of a peer."""
-        words = [str(word) for word in command]
         if self.is_peer:
-            network.require_isolation(words[0])
+            network.require_isolation(str(command[0]))
         # The user's variables and configuration files could change a setting.
         variables = {"PATH": os.defpath, "HOME": str(self.folder), "DO_NOT_TRACK": "1", **(env or {})}
-        with self._log.open("a") as log:
-            process = subprocess.Popen(
-                words,
-                cwd=self.folder,
-                env=variables,
-                user=user,
-                group=user,
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE if talks else log,
-                stderr=log,
-                text=True,
-            )
+        process = Process(
+            command, self._log, env=variables, cwd=self.folder, user=user, pipe_stdout=talks, stop_signal=stop
+        )
         self._processes.append(process)
         self._cleanup.enter_context(process)
-        self._cleanup.callback(process.send_signal, stop)
         return process
 
     def execute(self, command: Sequence[object], *, user: int | None = None) -> None:
@@ -136,11 +123,4 @@ def receive(process: Process, timeout: float) -> dict[str, float]:
 
 def once_started(attempt: Callable[[], None]) -> None:
     """Repeats a request to a starting server until it succeeds."""
-    deadline = time.monotonic() + START_SECONDS
-    while True:
-        try:
-            return attempt()
-        except (OSError, ProcessError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.2)
+    retry(attempt, (OSError, ProcessError), START_SECONDS)

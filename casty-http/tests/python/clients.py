@@ -13,7 +13,9 @@ from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 
-from cluster import cluster, wait_until
+from launcher import wait_until
+
+from cluster import cluster
 
 TYPESCRIPT = Path(__file__).resolve().parent.parent / "typescript"
 

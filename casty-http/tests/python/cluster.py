@@ -3,27 +3,17 @@
 import json
 import os
 import secrets
-import socket
-import subprocess
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any
 
-PATIENCE_SECONDS = 120
+from launcher import Process, free_address, wait_until
+
 TOKEN = secrets.token_hex(16)
-
-
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {PATIENCE_SECONDS} s until {what}")
-        time.sleep(0.05)
 
 
 @dataclass
@@ -32,21 +22,19 @@ class Node:
     command: list[str]
     settings: dict[str, str]
     log: Path
-    process: subprocess.Popen[bytes] | None = None
+    cleanup: ExitStack = field(default_factory=ExitStack)
+    process: Process | None = None
 
     @property
     def address(self) -> str:
         return self.settings["CASTY_HTTP_API"]
 
     def start(self) -> None:
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(self.command, env=os.environ | self.settings, stdout=log, stderr=log)
+        self.process = self.cleanup.enter_context(Process(self.command, self.log, env=os.environ | self.settings))
 
     def kill(self) -> None:
         """Sends SIGKILL, and waits for the end of the process."""
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
+        self.cleanup.close()
 
     def ask_admin(self, path: str) -> bytes | None:
         """Returns the body of a 200."""
@@ -74,17 +62,11 @@ def healthy_report(nodes: list[Node]) -> dict[str, Any]:
     return report
 
 
-def free_addresses(count: int) -> list[str]:
-    with ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
-
-
 @contextmanager
 def cluster(program: Path, size: int, *arguments: str) -> Iterator[list[Node]]:
     """Starts a cluster, and kills it at the end. After an exception, prints the end of each log."""
-    addresses = free_addresses(3 * size)
-    with tempfile.TemporaryDirectory() as folder:
+    addresses = [free_address() for _ in range(size)]
+    with tempfile.TemporaryDirectory() as folder, ExitStack() as stack:
         tokens = Path(folder, "tokens")
         tokens.write_text(f"test view {TOKEN}")
         nodes = []
@@ -96,23 +78,16 @@ def cluster(program: Path, size: int, *arguments: str) -> Iterator[list[Node]]:
                 "CASTY_TLS_INSECURE": "true",
                 "CASTY_EXPECTED_SIZE": str(size),
                 "CASTY_DATA_DIR": str(Path(folder, name)),
-                "CASTY_HTTP_API": addresses[size + number],
-                "CASTY_HTTP_ADMIN": addresses[2 * size + number],
+                "CASTY_HTTP_API": free_address(),
+                "CASTY_HTTP_ADMIN": free_address(),
                 "CASTY_HTTP_TOKENS_FILE": str(tokens),
             }
             if size > 1:
-                settings["CASTY_SEEDS"] = ",".join(addresses[:size])
+                settings["CASTY_SEEDS"] = ",".join(addresses)
             nodes.append(Node(name, [str(program), *arguments], settings, Path(folder, f"{name}.log")))
-        try:
-            for node in nodes:
-                node.start()
-            healthy_report(nodes)
-            yield nodes
-        except Exception:
-            for node in nodes:
-                if node.log.exists():
-                    print(f"-- {node.name}", *node.log.read_text().splitlines()[-20:], sep="\n")
-            raise
-        finally:
-            for node in nodes:
-                node.kill()
+
+        for node in nodes:
+            stack.enter_context(node.cleanup)
+            node.start()
+        healthy_report(nodes)
+        yield nodes

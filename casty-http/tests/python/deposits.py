@@ -14,7 +14,9 @@ from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
-from cluster import PATIENCE_SECONDS, Node, cluster, healthy_report, wait_until
+from launcher import TIMEOUT_SECONDS, wait_until
+
+from cluster import Node, cluster, healthy_report
 
 TELLERS = 16
 ACCOUNTS = 48
@@ -35,7 +37,7 @@ class Teller:
 
     def call(self, method: str, path: str, body: str | None, headers: dict[str, str]) -> int:
         """Repeats a request at any node until it has a reply."""
-        deadline = time.monotonic() + PATIENCE_SECONDS
+        deadline = time.monotonic() + TIMEOUT_SECONDS
         while time.monotonic() < deadline:
             try:
                 with closing(HTTPConnection(self.rng.choice(self.addresses), timeout=10)) as connection:

@@ -2,14 +2,15 @@
 
 import argparse
 import json
-import subprocess
 import tempfile
 from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster import cluster, free_addresses, wait_until
+from launcher import Process, free_address, wait_until
+
+from cluster import cluster
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs" / "http.md"
 
@@ -42,21 +43,18 @@ def main() -> None:
     parser.add_argument("shapes", type=Path, help="the built example `shapes`")
     options = parser.parse_args()
     with cluster(options.shapes, 3) as nodes, tempfile.TemporaryDirectory() as folder:
-        [address] = free_addresses(1)
+        address = free_address()
         Path(folder, "nginx.conf").write_text(settings(address, [node.address for node in nodes]))
-        with subprocess.Popen([options.nginx, "-p", folder, "-c", "nginx.conf", "-e", "errors.log"]) as nginx:
-            try:
-                wait_until("nginx answers", lambda: label(address, "a") == "a")
-                for entity in ("x/../bob", "a/b", "a//b", "a%2Fb", "ä ?#"):
-                    assert label(address, entity) == entity, entity
-                with closing(HTTPConnection(address, timeout=10)) as connection:
-                    connection.request("GET", "/parcel/a%2Fb/labels")
-                    assert connection.getresponse().readline() == b'data: "a/b"\n', "events are not buffered"
-                nodes[0].kill()
-                wait_until("the cluster answers again", lambda: label(nodes[1].address, "a") == "a")
-                assert [label(address, "a") for _ in range(6)] == ["a"] * 6, "nginx skips a stopped node"
-            finally:
-                nginx.kill()
+        with Process([options.nginx, "-p", folder, "-c", "nginx.conf", "-e", "errors.log"], Path(folder, "errors.log")):
+            wait_until("nginx answers", lambda: label(address, "a") == "a")
+            for entity in ("x/../bob", "a/b", "a//b", "a%2Fb", "ä ?#"):
+                assert label(address, entity) == entity, entity
+            with closing(HTTPConnection(address, timeout=10)) as connection:
+                connection.request("GET", "/parcel/a%2Fb/labels")
+                assert connection.getresponse().readline() == b'data: "a/b"\n', "events are not buffered"
+            nodes[0].kill()
+            wait_until("the cluster answers again", lambda: label(nodes[1].address, "a") == "a")
+            assert [label(address, "a") for _ in range(6)] == ["a"] * 6, "nginx skips a stopped node"
     print("the recipe for nginx works")
 
 
