@@ -1,39 +1,19 @@
 // The demo of the shop: its page for customers, its terminal, and its entities in the console. `SHOP_BINARY` is the path of the program.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { test } from 'node:test';
 
 import { DESKTOP, PHONE, eventually, fits, isAccessible, newTab, sees, textOf } from './browser.js';
 import { liveTab } from './fixture.js';
+import { launch } from './launcher.js';
 
 /** @import { Page } from 'playwright-core' */
 
 const BINARY = process.env.SHOP_BINARY ?? '';
 const SLOW_MS = 120_000;
 const PRICE = 2500;
-
-function startDemo() {
-  const child = spawn(BINARY, [], { stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = once(child, 'close');
-  let output = '';
-  child.stdout.setEncoding('utf8').on('data', (text) => (output += text));
-  return {
-    output: () => output,
-    /** Waits until the demo prints a match, and returns its groups. @param {RegExp} pattern */
-    prints: (pattern, from = 0) => eventually(() => {
-      const match = pattern.exec(output.slice(from));
-      assert(match, `the demo has not printed ${pattern}:\n${output}`);
-      return match.slice(1);
-    }, SLOW_MS),
-    stop() {
-      child.kill('SIGINT');
-      return ended;
-    },
-  };
-}
 
 /** @param {string} url @param {RequestInit} [request] */
 async function json(url, request) {
@@ -76,8 +56,8 @@ async function keepsSelling(page) {
 }
 
 test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }, async (t) => {
-  const demo = startDemo();
-  t.after(demo.stop);
+  const demo = launch(BINARY);
+  t.after(() => demo.kill('SIGINT'));
   const [site] = await demo.prints(/Shop +(\S+)\n/);
   const [admin, token] = await demo.prints(/Console +(\S+)#token=(\S+)\n/);
   const processes = await demo.prints(/node-1 is (\d+), node-2 is (\d+), node-3 is (\d+)\n/);

@@ -1,29 +1,17 @@
 // The page as three processes of the shop serve it. `SHOP_BINARY` is the path of the program.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { eventually, fits, isAccessible, sees } from './browser.js';
 import { liveTab } from './fixture.js';
+import { freeAddresses, launch } from './launcher.js';
 
 const BINARY = process.env.SHOP_BINARY ?? '';
 const TOKEN = crypto.randomUUID();
-const START_MS = 120_000;
-
-/** Returns free addresses. Each node must know those of the others before it starts. @param {number} count */
-async function freeAddresses(count) {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => /** @type {import('node:net').AddressInfo} */ (server.address()).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports.map((port) => `127.0.0.1:${port}`);
-}
 
 /** @param {string} folder @param {string} name @param {string} bind @param {string[]} seeds */
 function startNode(folder, name, bind, seeds) {
@@ -41,20 +29,13 @@ function startNode(folder, name, bind, seeds) {
     CASTY_HTTP_ADMIN: '127.0.0.1:0',
     CASTY_HTTP_TOKENS_FILE: 'tokens',
   };
-  const child = spawn(BINARY, ['node'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
-  const ended = once(child, 'close');
-  let log = '';
-  child.stderr.on('data', (text) => (log += text));
+  const node = launch(BINARY, ['node'], { cwd: folder, env });
   return {
+    ...node,
     /** Waits until the node listens. @param {'operators' | 'calls'} service */
-    url: (service) => eventually(() => {
-      const address = new RegExp(`listening for ${service} address=(\\S+)\\s`).exec(log)?.[1];
-      assert(address, `${name} does not listen for ${service}:\n${log}`);
+    async url(service) {
+      const [address] = await node.prints(new RegExp(`listening for ${service} address=(\\S+)\\s`));
       return `http://${address}/`;
-    }, START_MS),
-    kill() {
-      child.kill('SIGKILL');
-      return ended;
     },
   };
 }
