@@ -13,6 +13,9 @@ mod certificates;
 mod client;
 mod data;
 mod entities;
+// Windows does not report the size of the disk.
+#[cfg(unix)]
+mod fixtures;
 mod health;
 mod left_out;
 #[path = "../api/log.rs"]

@@ -35,7 +35,7 @@ impl Wallet {
 }
 
 #[derive(Clone, Copy, Default, PartialEq)]
-enum Mode {
+pub enum Mode {
     #[default]
     Works,
     Fails,
@@ -43,8 +43,8 @@ enum Mode {
 }
 
 #[derive(Default)]
-struct Warehouse {
-    mode: Mutex<Mode>,
+pub struct Warehouse {
+    pub mode: Mutex<Mode>,
     ids: Mutex<BTreeSet<String>>,
 }
 
