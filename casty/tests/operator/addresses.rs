@@ -4,7 +4,8 @@ use std::net::TcpListener;
 
 use serde_json::json;
 
-use crate::mock::{Mock, Ran, ok, report, with};
+use crate::fixtures::{report, with};
+use crate::mock::{Mock, Ran, ok, recorded};
 
 const PROBE: &str = "GET /api/v1/cluster";
 
@@ -18,7 +19,7 @@ fn a_change_passes_nodes_that_are_paused_dead_or_cut_off() {
     let paused = TcpListener::bind("127.0.0.1:0").unwrap();
     let dead = Mock::new([String::new()]);
     let cut_off = Mock::new([ok(with(report(3), [("/health/status", json!("unknown"))]))]);
-    let healthy = Mock::new([ok(report(3)), ok("{}")]);
+    let healthy = Mock::new([ok(report(3)), recorded("remove-machine")]);
     let others = format!("{},{},{}", paused.local_addr().unwrap(), dead.url, cut_off.url);
     let ran = healthy.run(&["remove-machine", "a", "--timeout", "1h", "--url", &others, "--url", &healthy.url]);
     assert_eq!(ran.code, 0, "{ran:?}");
@@ -43,9 +44,7 @@ fn only_a_read_is_repeated_on_another_node() {
 
 #[test]
 fn a_backup_is_followed_on_its_own_node() {
-    let done = json!({ "state": "done", "name": "b", "groups_done": 1, "groups": 1, "bytes": 1 });
-    let done = ok(with(report(3), [("/backup", done)]));
-    let writer = Mock::new([ok(report(3)), ok(json!({ "name": "b" })), String::new(), done]);
+    let writer = Mock::new([ok(report(3)), recorded("backup"), String::new(), recorded("cluster")]);
     let other = Mock::new([ok(report(3))]);
     let ran = run([&writer, &other], &["backup"]);
     assert!(ran.code == 0 && other.requests().is_empty(), "{ran:?}");

@@ -9,7 +9,8 @@ use casty::prelude::*;
 use serde_json::{Value, json};
 
 use super::Folder;
-use super::mock::{Mock, Ran, ok, problem, report};
+use super::fixtures::{answer, report, with, without};
+use super::mock::{Mock, Ran, ok, problem, recorded};
 
 const KEY: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 
@@ -174,16 +175,28 @@ fn an_encrypted_archive_is_listed_without_its_key_and_read_only_with_it() {
     }
 }
 
+fn point(id: &str) -> Value {
+    with(answer("archive-point"), [("/id", json!(id))])
+}
+
+/// Returns what a cluster reports about the archive in this folder.
+fn archive_report(folder: &Folder, first: Value, beginnings: Value) -> Value {
+    let changes = [
+        ("/timeline", json!(first_timeline(folder))),
+        ("/first", first),
+        ("/last", json!(null)),
+        ("/beginnings", beginnings),
+    ];
+    with(answer("archive-report"), changes)
+}
+
 #[test]
 fn verify_tells_its_result_to_a_cluster_that_answers() {
     let folder = Folder::new();
     let points = write_archive(&folder, None);
-    let mut cluster = report(3);
-    cluster["archive"] = json!({
-        "summary": "", "timeline": first_timeline(&folder), "age_ms": 0, "gaps": 0, "is_encrypted": false, "other_timelines": [],
-    });
+    let cluster = with(report(3), [("/archive", archive_report(&folder, json!(null), json!([])))]);
     let verify = |answer: String, name: &str| {
-        let mock = Mock::new([answer, ok("{}")]);
+        let mock = Mock::new([answer, recorded("archive-verified")]);
         let ran = mock.run(&["archive", "verify", folder.path(name).to_str().unwrap()]);
         (ran.code, mock.requests()[1..].concat())
     };
@@ -192,8 +205,7 @@ fn verify_tells_its_result_to_a_cluster_that_answers() {
     assert_ne!(verify(problem(403, "cannot accept the role"), "archive").0, 0);
     assert_eq!(verify(ok(&cluster), "not-mounted"), (1, String::new()));
 
-    let mut ahead = cluster.clone();
-    ahead["archive"]["last"] = json!({ "id": "9999-0000000000000007", "time_ms": 1 });
+    let ahead = with(cluster.clone(), [("/archive/last", point("9999-0000000000000007"))]);
     let (code, told) = verify(ok(&ahead), "archive");
     assert!(code == 1 && told.contains("9999-"), "an old copy of the archive passes: {told}");
 
@@ -208,13 +220,12 @@ fn verify_asks_again_for_a_point_without_a_base_and_fails_unless_it_was_dropped(
     let folder = Folder::new();
     let points = write_archive(&folder, None);
     let gone = "1-0000000000000007";
-    let archive = |first: Value, beginnings: Value| json!({ "summary": "", "timeline": first_timeline(&folder), "first": first, "beginnings": beginnings });
+    let archive = |first, beginnings| archive_report(&folder, first, beginnings);
     let dropped = archive(json!(points[0]), json!([points[0].id, "9999-0000000000000007"]));
-    for stale in [archive(json!({ "id": gone, "time_ms": 1 }), json!([])), archive(json!(points[0]), json!([gone]))] {
-        let mut cluster = report(3);
-        cluster["archive"] = stale.clone();
+    for stale in [archive(point(gone), json!([])), archive(json!(points[0]), json!([gone]))] {
+        let cluster = with(report(3), [("/archive", stale.clone())]);
         for (fresh, code, told) in [(&dropped, 0, "null"), (&stale, 1, gone)] {
-            let mock = Mock::new([ok(&cluster), ok(fresh), ok("{}")]);
+            let mock = Mock::new([ok(&cluster), ok(fresh), recorded("archive-verified")]);
             let ran = mock.run(&["archive", "verify", folder.path("archive").to_str().unwrap()]);
             let requests = mock.requests();
             assert_eq!(requests[1], "POST /api/v1/archive/report {}");
@@ -242,7 +253,8 @@ fn a_wrong_address_or_time_is_refused_with_its_remedy() {
 
 #[test]
 fn a_drop_names_the_other_clusters_in_the_archive() {
-    let mock = Mock::new([ok(json!({ "other_clusters": ["drill"] }))]);
+    let dropped = with(without(answer("archive-drop"), ["/first"]), [("/other_clusters", json!(["drill"]))]);
+    let mock = Mock::new([ok(dropped)]);
     let ran = mock.run(&["archive", "drop", "0123456789abcdef", "--yes"]);
     assert!(ran.code == 0 && ran.out.contains("the cluster drill, whose data STAYS"), "{ran:?}");
 }

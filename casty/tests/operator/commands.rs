@@ -7,7 +7,8 @@ use std::sync::mpsc;
 use serde_json::{Value, json};
 
 use super::Folder;
-use super::mock::{Mock, Ran, TOKEN, ok, problem, report, response, with};
+use super::fixtures::{NOW_MS, answer, earlier_report, part, report, with, without};
+use super::mock::{Mock, Ran, TOKEN, edited, ok, problem, recorded, response};
 
 /// A text that would clear the screen, start a false line, and reverse the rest.
 pub(super) const HOSTILE: &str = "a\u{1b}[2J\u{9b}\r\nb\u{202e}";
@@ -16,47 +17,61 @@ fn with_status(status: &str) -> Value {
     with(report(3), [("/health/status", json!(status))])
 }
 
+/// Returns a stuck post as a node of 0.1.1 lists it.
 fn stuck(text: &str) -> Value {
-    json!({
-        "key": "9f3a", "type": "account", "id": text, "kind": "post", "name": null, "target_type": "payout",
-        "target_id": text, "posts": 3, "message": "bank.Submit", "since_ms": 0, "failures": 14, "reason": text,
-    })
+    let changes = [("/id", json!(text)), ("/target_id", json!(text)), ("/posts", json!(3)), ("/reason", json!(text))];
+    without(with(part("stuck", "/stuck/0"), changes), ["/cause", "/content", "/run"])
 }
 
+/// Returns a list of stuck work as a node of 0.1.1 sends it.
+fn earlier_list(items: &[Value], errors: &[&str]) -> Value {
+    let list = with(answer("stuck"), [("/stuck", json!(items)), ("/errors", json!(errors))]);
+    without(list, ["/causes", "/count", "/is_cut"])
+}
+
+fn stuck_list(items: &[Value]) -> String {
+    edited("stuck", [("/stuck", json!(items)), ("/count", json!(items.len()))])
+}
+
+/// Returns an entity as a node of 0.1.1 shows it.
 fn entity(text: &str) -> String {
-    let entity = json!({
-        "type": "account", "id": text, "actor": "bank.Account", "group": 14, "node": "node-5", "read_ms": 90_000,
-        "records": 1, "bytes": 6_348, "bytes_max": 3_145_728, "version": 3, "current_version": 3, "error": null,
-        "fields": [
-            { "name": "balance", "is_shown": true, "value": "HUGE" },
-            { "name": "pin", "is_shown": false },
-            { "name": "owner", "is_shown": true, "value": null },
-            { "name": "holds", "is_shown": true, "value": [{ "for": text, "note": "a \"long\" note, {which} needs a line of its own: \\" }, {}, [1]] },
-        ],
-        "live": { "handler": { "message": "bank.Transfer", "running_ms": 6 }, "waiting": 3 },
-        "reminders": [{ "name": text, "due_ms": 150_000, "repeats": true }], "stuck": [stuck(text)],
-    });
+    let shown = |name: &str, value| with(part("entity", "/fields/0"), [("/name", json!(name)), ("/value", value)]);
+    let holds = json!([{ "for": text, "note": "a \"long\" note, {which} needs a line of its own: \\" }, {}, [1]]);
+    let fields = [
+        shown("balance", json!("HUGE")),
+        part("entity", "/fields/1"),
+        shown("owner", json!(null)),
+        shown("holds", holds),
+    ];
+    let changes = [
+        ("/id", json!(text)),
+        ("/fields", json!(fields)),
+        ("/reminders/0/name", json!(text)),
+        ("/stuck/0", stuck(text)),
+    ];
+    let entity = without(with(answer("entity"), changes), ["/flows", "/stuck_incoming", "/changes"]);
     entity.to_string().replace("\"HUGE\"", &u128::MAX.to_string())
 }
 
 fn flows(text: &str) -> Value {
-    let count = json!({
-        "type": "order", "flow": "shop::Checkout", "version": 2, "kind": "until", "step": text, "runs": 12, "stuck": 1,
-        "earliest_ms": 0, "earliest_id": text,
-    });
-    json!({ "flows": [count], "errors": [] })
+    let changes = [("/step", json!(text)), ("/runs", json!(12)), ("/earliest_id", json!(text))];
+    with(answer("flows"), [("/flows", json!([with(part("flows", "/flows/1"), changes)]))])
 }
 
 fn entity_with_run(text: &str) -> String {
-    let steps = json!([
-        { "kind": "call", "name": "shop::Hold", "target_type": "show", "target_id": text, "state": "done" },
-        { "kind": "until", "name": text, "state": "open", "since_ms": 60_000, "deadline_ms": 150_000 },
-    ]);
-    let run = json!({
-        "name": text, "flow": "shop::Checkout", "version": 2, "began_ms": 30_000, "is_stopped": false, "steps_ended": 1,
-        "steps": steps,
-    });
-    entity("acme").replacen('{', &format!("{{\"flows\":[{run}],"), 1)
+    let changes = [
+        ("/flows/0/name", json!(text)),
+        ("/flows/0/steps/0/target_id", json!(text)),
+        ("/flows/0/steps/1/kind", json!("until")),
+        ("/flows/0/steps/1/name", json!(text)),
+        ("/flows/0/steps/1/since_ms", json!(NOW_MS - 30_000)),
+        ("/flows/0/steps/1/deadline_ms", json!(NOW_MS + 60_000)),
+    ];
+    with(answer("entity"), changes).to_string()
+}
+
+fn page(ids: &[&str], next: Option<&str>) -> Value {
+    with(answer("entities"), [("/ids", json!(ids)), ("/next", json!(next))])
 }
 
 #[test]
@@ -64,7 +79,7 @@ fn flows_counts_the_runs_and_entity_shows_their_steps() {
     let mock = Mock::new([ok(flows("pay"))]);
     let out = mock.run(&["flows"]).out;
     let words: Vec<_> = out.split_whitespace().collect();
-    assert_eq!(words[7..15], ["order", "shop::Checkout", "2", "until", "pay", "12", "1", "pay,"], "{out}");
+    assert_eq!(words[7..15], ["order", "shop::Sell", "1", "until", "pay", "12", "0", "pay,"], "{out}");
     assert_eq!(mock.requests(), ["GET /api/v1/flows"]);
     let partial = with(flows("pay"), [("/errors", json!(["group 3 has no leader"]))]);
     let ran = Mock::new([ok(partial)]).run(&["flows"]);
@@ -72,8 +87,8 @@ fn flows_counts_the_runs_and_entity_shows_their_steps() {
 
     let out = Mock::new([ok(entity_with_run("pay"))]).run(&["entity", "account", "acme"]).out;
     let expected = "\
-FLOW pay (shop::Checkout, version 2), begun 1m ago
-   1  call shop::Hold to show pay: done
+FLOW pay (shop::Checkout, version 1), begun 1m ago
+   1  call shop::Buy to order pay: ended
    2  until pay: open for 30s, ends in 1m
 ";
     assert!(out.contains(expected), "{out}");
@@ -81,18 +96,21 @@ FLOW pay (shop::Checkout, version 2), begun 1m ago
 
 #[test]
 fn audit_marks_doubts_and_says_what_its_list_may_lack() {
-    let entities =
-        json!([{ "type": "account", "count": 30_000, "ids": ["ann"], "fields": ["cents"], "is_certain": false }]);
-    let entry = json!({
-        "number": 7, "time_ms": 60_000, "by": "olga", "node": "node-1", "action": "import", "detail": "", "outcome": "done",
-        "entities": entities,
-    });
-    let list = json!({ "entries": [entry], "keep_ms": 1, "dropped_until_ms": 0, "is_current": false });
-    let mock = Mock::new([ok(list)]);
+    let changes = [
+        ("/entries/0/number", json!(7)),
+        ("/entries/0/action", json!("import")),
+        ("/entries/0/detail", json!("")),
+        ("/entries/0/entities/0/count", json!(30_000)),
+        ("/entries/0/entities/0/fields", json!(["cents"])),
+        ("/entries/0/entities/0/is_certain", json!(false)),
+        ("/dropped_until_ms", json!(0)),
+        ("/is_current", json!(false)),
+    ];
+    let mock = Mock::new([edited("audit", changes)]);
     let ran = mock.run(&["audit", "--id", "ann", "--since", "2001-09-09T01:46:40Z"]);
     let expected = "\
 ENTRY  TIME                  BY    NODE    ACTION  OUTCOME  CHANGED
-7      1970-01-01T00:01:00Z  olga  node-1  import  done     maybe account ann among 30,000 entities: cents
+7      2026-01-01T00:00:00Z  olga  node-1  import  done     maybe order ann among 30,000 entities: cents
 The newest changes may be missing: the leader of the meta group has not confirmed this list.
 Changes until 1970-01-01T00:00:00Z may be missing: the record was full.
 ";
@@ -102,18 +120,18 @@ Changes until 1970-01-01T00:00:00Z may be missing: the record was full.
 
 #[test]
 fn status_shows_three_nodes() {
-    let ran = Mock::new([ok(report(3))]).run(&["status"]);
+    let ran = Mock::new([ok(earlier_report())]).run(&["status"]);
     let expected = "\
 shop: ok
 All nodes are up. Any 1 node may fail.
 
-NODE    STATE  ADDRESS        RELEASE  UPTIME  LEADS  GROUPS  ENTITIES  DISK  MAY STOP
-node-1  up     10.0.0.1:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
-node-2  up     10.0.0.2:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
-node-3  up     10.0.0.3:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
+NODE    STATE  ADDRESS        ZONE  RELEASE  UPTIME  LEADS  GROUPS  ENTITIES  DISK  MAY STOP
+node-1  up     10.0.0.1:8001  a     0.1.1        1m      1       3    38,112   25%  yes
+node-2  up     10.0.0.2:8001  a     0.1.1        1m      1       3    38,112   25%  yes
+node-3  up     10.0.0.3:8001  a     0.1.1        1m      1       3    38,112   25%  yes
 
 Groups: 3
-Entities in memory: account 118,204
+Entities in memory: order 118,204
 Answered by node-1.
 ";
     assert_eq!((ran.code, &*ran.out), (0, expected));
@@ -121,12 +139,12 @@ Answered by node-1.
 
 #[test]
 fn status_of_a_hundred_nodes_fits_a_screen_and_starts_with_the_lost_one() {
-    let finding = json!([{ "status": "degraded", "text": "3 groups lack a replica.", "remedy": "Start node-77." }]);
+    let finding = with(part("cluster.degraded", "/health/findings"), [("/0/remedy", json!("Start node-77."))]);
     let changes = [
         ("/health/findings", finding),
         ("/nodes/76/state", json!("unreachable")),
         ("/nodes/76/details", json!(null)),
-        ("/nodes/76/unreachable_since_ms", json!(11_100_000)),
+        ("/nodes/76/unreachable_since_ms", json!(NOW_MS - 12_000)),
     ];
     let mock = Mock::new([ok(with(report(100), changes))]);
     let short = mock.run(&["status"]).out;
@@ -176,13 +194,13 @@ fn a_slow_command_reports_progress_without_a_terminal() {
         mock.command(&["stuck", "--timeout", "60s"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let line = BufReader::new(program.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     assert!(line.ends_with(&format!("s] waiting for an answer from {}", mock.url)), "{line}");
-    answer.send(ok(json!({ "stuck": [], "errors": [] }))).unwrap();
+    answer.send(stuck_list(&[])).unwrap();
     assert!(program.wait().unwrap().success());
 }
 
 #[test]
 fn can_stop_answers_with_its_exit_code() {
-    let stop = |allowed: bool| ok(json!({ "allowed": allowed, "groups": [], "reason": "Because." }));
+    let stop = |allowed: bool| edited("can-stop", [("/allowed", json!(allowed)), ("/reason", json!("Because."))]);
     let mock = Mock::new([stop(false), stop(false), stop(true)]);
     let ran = mock.run(&["can-stop", "a b&c+"]);
     assert_eq!((ran.code, &*ran.out), (1, "no: Because.\n"));
@@ -192,7 +210,7 @@ fn can_stop_answers_with_its_exit_code() {
 
 #[test]
 fn entities_follows_the_pages() {
-    let pages = || [ok(json!({ "ids": ["a", "b"], "next": "b" })), ok(json!({ "ids": ["c"], "next": null }))];
+    let pages = || [ok(page(&["a", "b"], Some("b"))), ok(page(&["c"], None))];
     let mock = Mock::new(pages());
     assert_eq!(mock.run(&["entities", "account", "--all", "--prefix", "é"]).out, "a\nb\nc\n");
     assert_eq!(mock.requests()[1], "GET /api/v1/entities?type=account&limit=1000&prefix=%C3%A9&after=b");
@@ -207,9 +225,9 @@ fn entities_follows_the_pages() {
 #[test]
 fn entity_shows_the_state_with_exact_numbers() {
     let mock = Mock::new([ok(entity("acme"))]);
-    let expected = r#"account acme (bank.Account)
-In group 14, led by node-5. Version 3, 6.20 KiB of 3.00 MiB at most.
-Handling bank.Transfer for 6ms, with 3 waiting requests.
+    let expected = r#"order acme (shop.Order)
+In group 1, led by node-1. Version 1, 2.00 KiB of 3.00 MiB at most.
+Handling shop::Hang for 300ms, with 3 waiting requests.
 
 balance  340282366920938463463374607431768211455
 pin      (hidden)
@@ -229,15 +247,14 @@ REMINDER  DUE
 acme      in 1m  repeats
 
 STUCK
-9f3a  account acme: post bank.Submit to payout acme, and 2 more behind it
-    14 failures in 1m 30s: acme
+0123456789ab  order acme: post shop::Credit to order acme, and 2 more behind it
+    14 failures in 1m: acme
 "#;
     assert_eq!(mock.run(&["entity", "account", "acme"]).out, expected);
     assert_eq!(mock.run(&["entity", "account", "..", "--json"]).out, entity("acme") + "\n");
     assert_eq!(mock.requests()[1], "GET /api/v1/entity?type=account&id=..");
-    let damaged =
-        entity("acme").replace("\"version\":3", "\"version\":null").replace("\"error\":null", "\"error\":\"no\"");
-    let ran = Mock::new([ok(damaged)]).run(&["entity", "account", "acme"]);
+    let damaged = edited("entity", [("/version", json!(null)), ("/error", json!("no"))]);
+    let ran = Mock::new([damaged]).run(&["entity", "account", "acme"]);
     assert!(ran.code == 1 && ran.out.contains("Version unknown") && ran.err.ends_with("no\n"), "{ran:?}");
 }
 
@@ -259,8 +276,8 @@ fn text_of_users_cannot_control_the_terminal() {
         (&["entity", "a", "b"], entity(HOSTILE)),
         (&["entity", "a", "b"], entity_with_run(HOSTILE)),
         (&["flows"], flows(HOSTILE).to_string()),
-        (&["entities", "a"], json!({ "ids": [HOSTILE], "next": null }).to_string()),
-        (&["stuck"], json!({ "stuck": [stuck(HOSTILE)], "errors": [HOSTILE] }).to_string()),
+        (&["entities", "a"], page(&[HOSTILE], None).to_string()),
+        (&["stuck"], earlier_list(&[stuck(HOSTILE)], &[HOSTILE]).to_string()),
     ] {
         let mock = Mock::new([ok(&body)]);
         let ran = mock.run(arguments);
@@ -272,29 +289,25 @@ fn text_of_users_cannot_control_the_terminal() {
 }
 
 fn stuck_with(key: &str, cause: &str) -> Value {
-    let mut stuck = with(stuck("ann"), [("/key", json!(key))]);
-    stuck["cause"] = json!(cause);
-    stuck["content"] = json!({ "cents": 73_519 });
-    stuck
+    with(part("stuck", "/stuck/0"), [("/key", json!(key)), ("/cause", json!(cause))])
 }
 
 #[test]
 fn stuck_work_is_listed_and_discarded_by_its_cause() {
     let items = [stuck_with("1", "rare"), stuck_with("2", "common"), stuck_with("3", "common")];
-    let listed = Mock::new([ok(json!({ "stuck": items, "errors": [] }))]).run(&["stuck"]).out;
+    let listed = Mock::new([stuck_list(&items)]).run(&["stuck"]).out;
     assert!(
-        listed.starts_with("CAUSE common: 2 items\n2  ") && listed.contains("\n    {\"cents\":73519}\n"),
+        listed.starts_with("CAUSE common: 2 items\n2  ") && listed.contains("\n    {\"cents\":2500}\n"),
         "{listed}"
     );
 
-    let mock =
-        Mock::new([ok(json!({ "stuck": items[1..], "errors": [] })), response(202, json!({ "done": items[1..] }))]);
+    let mock = Mock::new([stuck_list(&items[1..]), edited("discard", [("/done", json!(items[1..]))])]);
     let ran = mock.run(&["stuck", "discard", "--cause", "common"]);
-    assert!(ran.code == 0 && ran.out.contains("73519") && ran.out.contains("Discarded 2 items"), "{ran:?}");
+    assert!(ran.code == 0 && ran.out.contains("2500") && ran.out.contains("Discarded 2 items"), "{ran:?}");
     assert_eq!(mock.requests(), ["GET /api/v1/stuck?cause=common", r#"POST /api/v1/discard {"keys":["2","3"]}"#]);
 
     // A node of 0.1.1 lists everything, whatever the query says.
-    let older = Mock::new([ok(json!({ "stuck": [stuck("ann")], "errors": [] }))]);
+    let older = Mock::new([ok(earlier_list(&[stuck("ann")], &[]))]);
     assert_eq!((older.run(&["stuck", "discard", "--cause", "common"]).code, older.requests().len()), (1, 1));
     assert_eq!(
         [older.run(&["stuck", "discard"]).code, older.run(&["stuck", "retry", "1", "--cause", "rare"]).code],
@@ -310,42 +323,50 @@ fn a_discard_asks_at_a_terminal() {
     use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
 
     for (answer, code, requests) in [("\n", 1, 1), ("y\n", 0, 2)] {
-        let mock = Mock::new([ok(json!({ "stuck": [stuck_with("1", "rare")], "errors": [] })), response(202, "{}")]);
+        let mock = Mock::new([stuck_list(&[stuck_with("1", "rare")]), recorded("discard")]);
         let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
         let mut keyboard = std::fs::File::from(openpt(flags).unwrap());
         unlockpt(&keyboard).unwrap();
         let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
         keyboard.write_all(answer.as_bytes()).unwrap();
         let ran = Ran::from(mock.command(&["stuck", "discard", "1"]).stdin(terminal).output().unwrap());
-        assert!(ran.err.contains("73519") && ran.err.contains("Discard 1 item for good? [y/N]"), "{ran:?}");
+        assert!(ran.err.contains("2500") && ran.err.contains("Discard 1 item for good? [y/N]"), "{ran:?}");
         assert_eq!((ran.code, mock.requests().len()), (code, requests));
     }
 }
 
 #[test]
 fn top_begins_with_the_entities_that_panic() {
-    let entities = json!([{ "type": "page", "id": "ann", "panics": 1_200 }]);
-    let top = json!({
-        "types": [], "busiest": entities, "overloaded": [], "panicking": entities, "largest": [], "counted_ms": 1, "errors": [],
-    });
-    let top = Mock::new([ok(top)]).run(&["top"]);
+    let top = edited("top", [("/panicking/0/panics", json!(1_200)), ("/overloaded", json!([]))]);
+    let top = Mock::new([top]).run(&["top"]);
     let words = top.out.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.starts_with("PANICKING IN THE LAST MINUTE PANICS page ann 1,200 BUSIEST"), "{top:?}");
+    assert!(words.starts_with("PANICKING IN THE LAST MINUTE PANICS order acme 1,200 BUSIEST"), "{top:?}");
 }
 
 #[test]
 fn calls_and_top_entities_stay_text() {
-    let call = json!({
-        "type": HOSTILE, "message": HOSTILE, "calls": 200, "per_second": 3.3, "failed": 50, "causes": { "timeout": 50 },
-        "is_failing": true, "p50_us": 800, "p99_us": 5_000_000,
-    });
-    let calls = Mock::new([ok(json!({ "calls": [call] }))]).run(&["calls"]);
+    let changes = [
+        ("/calls/0/type", json!(HOSTILE)),
+        ("/calls/0/message", json!(HOSTILE)),
+        ("/calls/0/per_second", json!(3.3)),
+        ("/calls/0/failed", json!(50)),
+        ("/calls/0/causes/timeout", json!(50)),
+        ("/calls/0/is_failing", json!(true)),
+        ("/calls/0/p99_us", json!(5_000_000)),
+    ];
+    let calls = Mock::new([edited("cluster.busy", changes)]).run(&["calls"]);
     assert!(calls.code == 1 && calls.out.ends_with("3.3   25.0%  800 µs  5.0 s  50 timeout\n"), "{calls:?}");
-    let entities = json!([{ "type": "page", "id": HOSTILE, "failed": 1_200, "per_second": 5.0, "bytes": 2_048 }]);
-    let top = json!({
-        "types": [{ "name": HOSTILE, "stored": 7, "bytes": null }], "busiest": entities, "overloaded": entities, "largest": entities,
-        "counted_ms": 1, "errors": [],
-    });
+
+    let changes = [
+        ("/types/0/name", json!(HOSTILE)),
+        ("/types/0/bytes", json!(null)),
+        ("/busiest/0/id", json!(HOSTILE)),
+        ("/overloaded/0/id", json!(HOSTILE)),
+        ("/overloaded/0/failed", json!(1_200)),
+        ("/largest/0/id", json!(HOSTILE)),
+    ];
+    // Nodes before 0.1.3 do not list the entities that panic.
+    let top = without(with(answer("top"), changes), ["/panicking"]);
     let top = Mock::new([ok(top)]).run(&["top"]);
     assert!(top.code == 0 && top.out.contains("1,200") && top.out.contains("2.00 KiB"), "{top:?}");
     assert_eq!([calls.out.lines().count(), top.out.lines().count()], [2, 11]);
@@ -354,8 +375,8 @@ fn calls_and_top_entities_stay_text() {
 
 #[test]
 fn stuck_work_is_retried_and_discarded_by_its_key() {
-    let mock =
-        Mock::new([response(202, "{}"), response(202, "{}"), ok(json!({ "stuck": [], "errors": ["cannot list"] }))]);
+    // A node of 0.1.1 does not say what it has changed.
+    let mock = Mock::new([response(202, "{}"), response(202, "{}"), ok(earlier_list(&[], &["cannot list"]))]);
     assert_eq!(
         [mock.run(&["stuck", "retry", "9f"]).code, mock.run(&["stuck", "discard", "9f", "--json"]).code],
         [0, 0]
@@ -367,7 +388,7 @@ fn stuck_work_is_retried_and_discarded_by_its_key() {
 
 #[test]
 fn leave_follows_the_report_until_the_node_is_gone() {
-    let accepted = || response(202, "{}");
+    let accepted = || response(202, without(answer("leave"), ["/warning"]));
     let leaving = || ok(with(report(4), [("/nodes/3/state", json!("leaving"))]));
     let restarted = ok(with(report(1), [("/groups", json!([]))]));
     let mock = Mock::new([accepted(), leaving(), restarted, ok(report(3))]);
@@ -382,7 +403,7 @@ fn leave_follows_the_report_until_the_node_is_gone() {
 
 #[test]
 fn remove_shows_the_warning_and_follows_the_report_until_the_node_is_gone_or_answers() {
-    let accepted = || response(202, r#"{"warning":"No node may fail."}"#);
+    let accepted = || edited("remove", [("/warning", json!("No node may fail."))]);
     let dead = || ok(with(report(4), [("/nodes/3/state", json!("unreachable"))]));
     let mock = Mock::new([accepted(), dead(), ok(report(3))]);
     let ran = mock.run(&["remove", "node-4"]);
@@ -395,7 +416,7 @@ fn remove_shows_the_warning_and_follows_the_report_until_the_node_is_gone_or_ans
     assert_eq!(Mock::new([accepted(), dead()]).run(&["remove", "node-4", "--wait", "0"]).code, 4);
     assert_eq!(Mock::new([problem(409, "it answers")]).run(&["remove", "node-4"]).code, 1);
 
-    let mock = Mock::new([response(202, "{}")]);
+    let mock = Mock::new([recorded("remove-machine")]);
     assert_eq!(mock.run(&["remove-machine", "tally"]).code, 0);
     assert_eq!(mock.requests(), [r#"POST /api/v1/remove-machine {"name":"tally"}"#]);
 }
@@ -403,15 +424,16 @@ fn remove_shows_the_warning_and_follows_the_report_until_the_node_is_gone_or_ans
 #[test]
 fn backup_succeeds_only_if_its_own_backup_is_complete() {
     let backup = |name: &str, state: &str| {
-        let backup = json!({
-            "state": state, "name": name, "groups_done": 3, "groups": 3, "bytes": 2_048, "pause_ms": 4.21, "error": "disk full",
-        });
-        ok(with(report(3), [("/backup", backup)]))
+        let changes =
+            [("/backup/name", json!(name)), ("/backup/state", json!(state)), ("/backup/error", json!("disk full"))];
+        edited("cluster", changes)
     };
-    let run = |reports: &[String]| Mock::new([&[response(202, r#"{"name":"b2"}"#)], reports].concat()).run(&["backup"]);
+    let run = |reports: &[String]| {
+        Mock::new([&[edited("backup", [("/name", json!("b2"))])], reports].concat()).run(&["backup"])
+    };
     let done = run(&[backup("b2", "running"), backup("b2", "done")]);
     assert!(
-        done.code == 0 && done.out.starts_with("Backup b2 is complete: 3 groups, 2.00 KiB. Writes waited 4.2 ms."),
+        done.code == 0 && done.out.starts_with("Backup b2 is complete: 2 groups, 2.00 KiB. Writes waited 4.2 ms."),
         "{done:?}"
     );
     let failed = run(&[backup("b2", "failed")]);
@@ -461,7 +483,7 @@ fn https_needs_the_ca() {
 
 #[test]
 fn a_closed_pipe_ends_the_output_and_keeps_the_exit_code() {
-    let endless = Mock::start(false, |number| ok(json!({ "ids": ["a"], "next": number.to_string() })));
+    let endless = Mock::start(false, |number| ok(page(&["a"], Some(&number.to_string()))));
     let degraded = Mock::new([ok(with_status("degraded"))]);
     for (mut program, code) in [
         (endless.command(&["entities", "a", "--all"]), 0),

@@ -10,20 +10,18 @@ use ring::digest::{SHA256, digest};
 use serde_json::json;
 
 use super::Folder;
-use super::mock::{Mock, Ran, ok, problem};
+use super::fixtures::{answer, error_line, line_with, part, with, without};
+use super::mock::{Mock, Ran, edited, json_lines, ok, problem};
 
 const LINES: &str = "{\"type\":\"a\",\"id\":\"1\",\"version\":1,\"fields\":{}}\n";
 
 fn end(failed: u64) -> String {
-    let end = json!({
-        "entities": 1, "entries": 0, "failed": failed, "errors": [], "changed": 0, "changed_entities": [], "left_out": ["b"],
-    });
-    format!("{}\n", json!({ "end": end }))
+    json_lines(&[with(line_with("export", "end"), [("/end/failed", json!(failed)), ("/end/left_out", json!(["b"]))])])
 }
 
 #[test]
 fn an_export_becomes_a_file_only_if_it_is_complete() {
-    let error = r#"{"error":{"status":503,"detail":"cannot reach group 2"}}"#;
+    let error = error_line(503, "cannot reach group 2");
     for (rest, code) in [(end(0), 0), (end(1), 1), (String::new(), 4), (format!("{error}\n"), 3)] {
         let mock = Mock::new([ok(format!("{LINES}{rest}"))]);
         let file = mock.folder.write("all.jsonl", "earlier");
@@ -63,7 +61,8 @@ fn import_from_pipe(mock: &Mock, lines: &str) -> Ran {
 #[test]
 fn a_file_whose_entity_returns_in_a_later_part_is_refused_and_a_pipe_says_what_it_has_written() {
     let lines = [entities(0..2_000), entry(7, 0, 0)].concat();
-    let counts = || ok(json!({ "entities": 2_000, "entries": 0, "changed": 0, "maps_without_len": 2 }));
+    let counts =
+        || edited("import", [("/entities", json!(2_000)), ("/entries", json!(0)), ("/maps_without_len", json!(2))]);
     let refusal = "cannot import line 2001: line 8 has the same entity; keep the lines of an entity together, and remove repeated ones";
     let mock = Mock::new([counts()]);
     mock.folder.write("in", &lines);
@@ -80,12 +79,11 @@ fn a_file_whose_entity_returns_in_a_later_part_is_refused_and_a_pipe_says_what_i
 
 #[test]
 fn entries_without_the_line_of_their_entity_get_a_warning_and_are_refused_behind_a_part_of_an_export() {
-    let loose = |line: u64| ok(json!({ "entities": 0, "entries": 1, "changed": 0, "first_loose_entry": line }));
+    let loose = |line: u64| edited("import.loose-entry", [("/first_loose_entry", json!(line))]);
     let ran = import_from_pipe(&Mock::new([loose(1)]), &entry(7, 0, 0));
     assert!(ran.code == 0 && ran.err.starts_with("warning: the entity of line 1 has no line with `fields`"), "{ran:?}");
 
-    let mock =
-        Mock::new([ok(json!({ "entities": 2_000, "entries": 0, "changed": 0, "maps_with_len": 2_000 })), loose(2_001)]);
+    let mock = Mock::new([edited("import", [("/maps_with_len", json!(2_000))]), loose(2_001)]);
     mock.folder.write("in", [entities(0..2_000), entry(2_000, 0, 0)].concat());
     let ran = mock.run(&["import", "in"]);
     assert!(ran.code == 1 && ran.err.starts_with("cannot import line 2001: its entity has no line"), "{ran:?}");
@@ -95,13 +93,19 @@ fn entries_without_the_line_of_their_entity_get_a_warning_and_are_refused_behind
 fn a_pipe_writes_a_large_entity_only_if_all_its_lines_are_checked_and_change_it() {
     let lines = [entities(0..1), (0..6).map(|key| entry(0, key, 1 << 20)).collect()].concat();
     for (len, changed, code, writes) in [(6, &["f"][..], 0, 2), (7, &["f"], 1, 0), (6, &[], 0, 0)] {
-        let part = |fields, entries| {
-            let diff = json!({ "type": "a", "id": "0", "before": "stored", "fields": changed, "maps": {}, "values": [], "unlisted": 0 });
-            let compared = json!({ "line": 1, "diff": diff, "maps": {}, "map_bytes_max": 0 });
-            let tally = json!({ "fields": fields, "entries": { "m": entries }, "keys": {}, "compared": compared });
-            ok(json!({ "entities": 1, "entries": entries, "changed": 0, "tally": tally }))
+        let checked = |fields, entries| {
+            let changes = [
+                ("/entries", json!(entries)),
+                ("/tally/fields", fields),
+                ("/tally/entries", json!({ "m": entries })),
+                ("/tally/compared/maps", json!({})),
+                ("/tally/compared/diff/fields", json!(changed)),
+                ("/tally/compared/diff/values", json!([])),
+            ];
+            edited("import.part", changes)
         };
-        let mock = Mock::new([part(json!([{ "name": "m", "line": 1, "len": len }]), 4), part(json!([]), 2)]);
+        let map = with(part("import.part", "/tally/fields/1"), [("/name", json!("m")), ("/len", json!(len))]);
+        let mock = Mock::new([checked(json!([map]), 4), checked(json!([]), 2)]);
         let ran = import_from_pipe(&mock, &lines);
         assert_eq!(
             (ran.code, ran.err.contains("has the `len` 7, but the number of its entries is 6")),
@@ -118,8 +122,16 @@ fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() 
     let file = [entities(0..1_999), entry(1_998, 0, 0), entry(1_998, 1, 0), entry(1_998, 2, 0), entities(1_999..2_000)]
         .concat();
     let counts = || {
-        let overwritten = json!({ "entities": 3, "fields": ["cents"], "entries": 5 });
-        ok(json!({ "entities": 1_000, "entries": 2, "changed": 1, "fields": ["m"], "overwritten": overwritten }))
+        let changes = [
+            ("/entities", json!(1_000)),
+            ("/entries", json!(2)),
+            ("/changed", json!(1)),
+            ("/fields", json!(["m"])),
+            ("/overwritten/entities", json!(3)),
+            ("/overwritten/entries", json!(5)),
+        ];
+        // Earlier releases send no diff, and do not name the hidden fields.
+        ok(without(with(answer("import.dry-run"), changes), ["/diffs", "/kept"]))
     };
     let mock = Mock::new([counts()]);
     mock.folder.write("in", &file);
@@ -140,19 +152,13 @@ fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() 
     assert_eq!(queries(&mock), parts(true));
 }
 
-fn diff_of_ann() -> serde_json::Value {
-    let values = json!([{ "path": "cents", "old": "1", "new": "2" }, { "path": "m[\u{1b}]", "old": "3", "new": null }]);
-    let maps = json!({ "m": { "added": 0, "changed": 0, "removed": 1 } });
-    json!({ "type": "a", "id": "ann", "before": "stored", "fields": ["cents"], "maps": maps, "values": values, "unlisted": 0 })
-}
-
 #[test]
 fn a_dry_run_prints_the_diff_and_names_the_hidden_fields_that_stay() {
-    let overwritten = json!({ "entities": 1, "fields": ["cents"], "entries": 1 });
-    let answer = json!({ "entities": 4, "entries": 0, "changed": 0, "overwritten": overwritten, "diffs": [diff_of_ann()], "kept": ["pin"] });
-    let mock = Mock::new([ok(answer)]);
+    let hostile =
+        |name| edited(name, [("/diffs/0/values/1/path", json!("m[\u{1b}]")), ("/diffs/0/values/1/old", json!("3"))]);
+    let mock = Mock::new(["import.dry-run", "put-back.dry-run"].map(hostile));
     mock.folder.write("in", LINES);
-    let diff = "a ann\n  ~ cents: 1 → 2\n  - m[\\u{1b}]: 3\n  map m: 0 entries added, 0 changed, 1 removed\n";
+    let diff = "order ann\n  ~ cents: 11 → 1\n  - m[\\u{1b}]: 3\n  map lines: 0 entries added, 0 changed, 1 removed\n";
     let ran = mock.run(&["import", "in", "--dry-run"]);
     assert!(ran.out.contains(diff) && ran.out.contains("keep their stored values: pin."), "{ran:?}");
     let ran = mock.run(&["put-back", "a", "ann", "--backup", "x", "--dry-run"]);
@@ -169,7 +175,8 @@ fn compressed_files_and_those_in_utf_16_are_sent_as_plain_lines() {
         packed.write_all(bytes).unwrap();
         packed.finish().unwrap()
     };
-    let counts = || ok(json!({ "entities": 1, "entries": 0, "changed": 1 }));
+    // The command needs only the counts.
+    let counts = || ok(without(answer("import"), ["/fields", "/kept", "/maps_with_len", "/maps_without_len"]));
     let little = utf16(u16::to_le_bytes);
     for file in [gzip(lines.as_bytes()), gzip(&little), utf16(u16::to_be_bytes), little.clone()] {
         let mock = Mock::new([counts()]);
@@ -191,13 +198,12 @@ fn compressed_files_and_those_in_utf_16_are_sent_as_plain_lines() {
 
 #[test]
 fn delete_and_put_back_need_a_terminal_or_yes_and_a_delete_names_its_undos() {
-    let mock =
-        Mock::new([ok(json!({ "reminders": ["bill"], "flows": [{ "name": "place", "called": ["account/ann"] }] }))]);
+    let mock = Mock::new([edited("delete", [("/flows/0/name", json!("place"))])]);
     for command in [&["delete", "order", "1"][..], &["put-back", "order", "1", "--backup", "x"]] {
         let ran = mock.run(command);
         assert!(ran.code == 2 && ran.err.contains("`--yes`") && mock.requests().is_empty(), "{ran:?}");
     }
-    let effects = "Its reminders are removed: bill.\nIts flow place stops, and posts the undos of its calls. They may change account/ann.";
+    let effects = "Its reminders are removed: bill.\nIts flow place stops, and posts the undos of its calls. They may change order/circus.";
     assert_eq!(mock.run(&["delete", "order", "1", "--yes"]).out, format!("order 1 is deleted.\n{effects}\n"));
     assert!(
         Mock::new([ok("{}")]).run(&["delete", "order", "1", "--yes"]).out.contains("undos"),
@@ -227,15 +233,19 @@ fn no_command_takes_an_address_or_a_dash_for_a_folder() {
 
 /// Returns the answer of a node that sends these files as the backup with this name.
 fn download(name: &str, files: &[Vec<u8>; 2], hashed: &[Vec<u8>; 2]) -> Vec<u8> {
-    let backup =
-        |state| json!({ "backup": { "state": state, "name": name, "groups_done": 2, "groups": 2, "bytes": 1 } });
+    let line = |field| line_with("download-backup", field);
+    // A node of 0.1.2 sends no receipt.
+    let unconfirmed = without(line("backup"), ["/receipt", "/backup/machines_left_out"]);
+    let backup = |state| with(unconfirmed.clone(), [("/backup/state", json!(state)), ("/backup/name", json!(name))]);
     let mut answer =
         format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{}\n{}\n", backup("running"), backup("done")).into_bytes();
     for ((name, file), hashed) in ClusterBackup::FILES.iter().zip(files).zip(hashed) {
         let hex: String = digest(&SHA256, hashed).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
-        answer.extend(format!("{}\n", json!({ "file": name, "bytes": file.len() })).bytes());
+        answer.extend(
+            format!("{}\n", with(line("file"), [("/file", json!(name)), ("/bytes", json!(file.len()))])).bytes(),
+        );
         answer.extend(file);
-        answer.extend(format!("{}\n", json!({ "sha256": hex })).bytes());
+        answer.extend(format!("{}\n", with(line("sha256"), [("/sha256", json!(hex))])).bytes());
     }
     answer
 }
@@ -281,10 +291,8 @@ async fn only_a_verified_download_is_kept_and_replaces_older_copies() {
 #[cfg(unix)]
 #[test]
 fn a_copy_without_a_folder_or_without_room_is_reported_to_the_cluster() {
-    let backup = json!({ "state": "done", "name": "2999-01-01T02-00-00Z", "groups_done": 2, "groups": 2, "bytes": 1 });
-    let file = json!({ "file": ClusterBackup::FILES[0], "bytes": 1_u64 << 60 });
     for (folder, cause) in [("token/copies", "cannot write the backup"), ("copies", "the reserve of the disk")] {
-        let mock = Mock::new([ok(format!("{}\n{file}\n", json!({ "backup": backup, "receipt": {} })))]);
+        let mock = Mock::new([edited("download-backup", [("/1/bytes", json!(1_u64 << 60))])]);
         let ran = mock.run(&["backup", "--into", folder]);
         let last = mock.requests().pop().unwrap();
         assert!(ran.code == 2 && ran.err.contains(cause), "{ran:?}");

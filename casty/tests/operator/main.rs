@@ -8,6 +8,7 @@ mod certs;
 mod commands;
 mod contract;
 mod data;
+mod fixtures;
 mod keys;
 mod mirror;
 mod mock;

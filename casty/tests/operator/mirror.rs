@@ -2,30 +2,26 @@
 
 use serde_json::{Value, json};
 
-use super::mock::{Mock, ok, problem, report, with};
+use super::fixtures::{answer, earlier_report, error_line, line_with, part, report, with};
+use super::mock::{Mock, edited, ok, problem, recorded};
 
 const FOLLOWING: &str = "reports: following, 300ms behind, 1,041 rows wait, none refused, the copy is complete\n";
 
 fn mirror() -> Value {
-    json!({
-        "name": "reports", "state": "following", "cause": null, "lag_ms": 300, "waiting": 1_041, "refused": 0,
-        "is_complete": true, "copied": 7,
-    })
+    part("cluster", "/mirrors/0")
 }
 
 fn cluster_with(mirrors: &[Value]) -> Mock {
-    let mut report = report(3);
-    report["mirrors"] = json!(mirrors);
-    Mock::new([ok(report)])
+    Mock::new([edited("cluster", [("/mirrors", json!(mirrors))])])
 }
 
 /// Returns the answer to a wait: a line of progress, and then this text.
 fn waited(last: &str) -> String {
-    ok(format!("{}\n{last}", json!({ "mirror": mirror() })))
+    ok(format!("{}\n{last}", line_with("mirror-wait.timeout", "mirror")))
 }
 
 fn failed(status: u16, detail: &str) -> String {
-    waited(&format!("{}\n", json!({ "error": { "status": status, "detail": detail } })))
+    waited(&format!("{}\n", error_line(status, detail)))
 }
 
 #[test]
@@ -57,7 +53,7 @@ fn the_list_fails_for_a_mirror_that_sends_nothing_or_lacks_rows() {
 
 #[test]
 fn an_older_node_has_no_mirror_and_a_lost_node_cannot_tell() {
-    let mock = Mock::new([ok(report(3))]);
+    let mock = Mock::new([ok(earlier_report())]);
     let ran = mock.run(&["mirror"]);
     assert_eq!((ran.code, &*ran.out), (0, "The cluster has no mirror.\n"));
     assert_eq!(mock.run(&["mirror", "--json"]).out, "{\"mirrors\":[]}\n");
@@ -68,7 +64,7 @@ fn an_older_node_has_no_mirror_and_a_lost_node_cannot_tell() {
 #[test]
 fn a_pipe_gets_the_views_unchanged_and_nothing_else() {
     let sql = format!("create view \"a\tb\\\" as\n  select {};\n", "1 + ".repeat(10_000));
-    let mock = Mock::new([ok(json!({ "sql": sql })), problem(409, "its sink has none")]);
+    let mock = Mock::new([edited("mirror-views", [("/sql", json!(sql))]), problem(409, "its sink has none")]);
     let output = mock.command(&["mirror", "views", "reports"]).output().unwrap();
     assert!(output.status.success() && output.stdout == sql.as_bytes(), "{output:?}");
     assert_eq!(mock.requests(), ["GET /api/v1/mirror/views?name=reports"]);
@@ -78,8 +74,8 @@ fn a_pipe_gets_the_views_unchanged_and_nothing_else() {
 
 #[test]
 fn a_wait_outlasts_its_requests_and_a_restart_of_the_node() {
-    let answers =
-        [failed(504, "not yet"), waited(""), String::new(), problem(503, "starting"), waited("{\"end\":{}}\n")];
+    let caught_up = waited(&format!("{}\n", line_with("mirror-wait", "end")));
+    let answers = [failed(504, "not yet"), waited(""), String::new(), problem(503, "starting"), caught_up];
     let mock = Mock::new(answers);
     let ran = mock.run(&["mirror", "wait", "reports"]);
     assert_eq!((ran.code, &*ran.out), (0, "The mirror reports has all earlier writes.\n"));
@@ -105,13 +101,13 @@ fn a_wait_succeeds_only_if_the_node_says_so() {
 
 #[test]
 fn refused_rows_are_listed_as_text() {
-    let rows = json!({ "rows": [
-        { "type": "account", "id": "ann", "entry": "lines[7]", "cause": "too large" },
-        { "type": "account", "id": "b\n\u{1b}", "entry": null, "cause": "\u{202e}no" },
-    ] });
-    let mock = Mock::new([ok(&rows), ok(&rows), ok(json!({ "rows": [] }))]);
+    let row = part("mirror-refused", "/rows/0");
+    let hostile =
+        with(row.clone(), [("/id", json!("b\n\u{1b}")), ("/entry", json!(null)), ("/cause", json!("\u{202e}no"))]);
+    let rows = with(answer("mirror-refused"), [("/rows", json!([row, hostile]))]);
+    let mock = Mock::new([ok(&rows), ok(&rows), edited("mirror-refused", [("/rows", json!([]))])]);
     let ran = mock.run(&["mirror", "refused", "reports"]);
-    assert!(ran.code == 1 && ran.out.contains("lines[7]  too large\n") && ran.out.lines().count() == 5, "{ran:?}");
+    assert!(ran.code == 1 && ran.out.contains("lines[0]  no room\n") && ran.out.lines().count() == 5, "{ran:?}");
     let printed: Value = serde_json::from_str(&mock.run(&["mirror", "refused", "reports", "--json"]).out).unwrap();
     assert_eq!(printed, rows);
     let ran = mock.run(&["mirror", "refused", "reports"]);
@@ -121,7 +117,7 @@ fn refused_rows_are_listed_as_text() {
 #[test]
 fn a_script_copies_and_retires_only_with_yes() {
     for action in ["copy", "retire"] {
-        let mock = Mock::new([ok("{}"), problem(503, "group 2 has no leader")]);
+        let mock = Mock::new([recorded(&format!("mirror-{action}")), problem(503, "group 2 has no leader")]);
         let ran = mock.run(&["mirror", action, "reports"]);
         assert!(ran.code == 2 && ran.err.contains("--yes"), "{ran:?}");
         assert_eq!(mock.run(&["mirror", action, "reports", "--yes"]).code, 0);

@@ -13,6 +13,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 
 use super::Folder;
+use super::fixtures::{Fixture, answer, with};
 
 pub(crate) const TOKEN: &str = "s3cret-t0ken-of-the-test";
 
@@ -27,7 +28,26 @@ pub(crate) fn ok(body: impl ToString) -> String {
 }
 
 pub(crate) fn problem(status: u16, detail: &str) -> String {
-    response(status, json!({ "type": "about:blank", "title": "No", "status": status, "detail": detail }))
+    response(status, with(answer("entity.missing"), [("/status", json!(status)), ("/detail", json!(detail))]))
+}
+
+/// Returns the response in a fixture.
+pub(crate) fn recorded(name: &str) -> String {
+    edited(name, [])
+}
+
+/// Returns the response in a fixture, with other values at these JSON pointers.
+pub(crate) fn edited<const N: usize>(name: &str, changes: [(&str, Value); N]) -> String {
+    let Fixture { status, answer, .. } = Fixture::read(name);
+    match with(answer, changes) {
+        Value::Array(lines) => response(status, json_lines(&lines)),
+        answer => response(status, answer),
+    }
+}
+
+/// Returns the body of a streamed answer. A string stands for a line that is already JSON.
+pub(crate) fn json_lines(lines: &[Value]) -> String {
+    lines.iter().map(|line| line.as_str().map_or_else(|| line.to_string(), str::to_owned) + "\n").collect()
 }
 
 pub(crate) struct Mock {
@@ -136,38 +156,4 @@ impl From<Output> for Ran {
         assert!(!all.contains(TOKEN), "{all}");
         Self { code: output.status.code().unwrap(), out, err }
     }
-}
-
-/// Returns the report of a healthy cluster with one group for each node.
-pub(crate) fn report(nodes: usize) -> Value {
-    let name = |index: usize| format!("node-{}", index % nodes + 1);
-    let node = |index| {
-        json!({
-            "id": name(index), "address": format!("10.0.0.{}:8001", index + 1), "zone": null, "state": "up",
-            "unreachable_since_ms": null, "removal_ms": null, "stop": { "allowed": true, "groups": [], "reason": "" },
-            "details": {
-                "release": "0.1.1", "started_ms": 0, "waits_for": null, "entities": 38_112,
-                "disk": { "used_bytes": 25, "total_bytes": 100 },
-            },
-        })
-    };
-    let group = |index| {
-        let replicas: Vec<_> = (0..3).map(|next| json!({ "node": name(index + next), "state": "current" })).collect();
-        json!({ "id": index, "kind": "entities", "leader": name(index), "spare": 1, "is_moving": false, "replicas": replicas })
-    };
-    json!({
-        "name": "shop", "served_by": "node-1", "time_ms": 11_112_345, "stuck": 0, "backup": null,
-        "health": { "status": "ok", "headline": "All nodes are up.", "advice": "Any 1 node may fail.", "findings": [] },
-        "nodes": (0..nodes).map(node).collect::<Vec<_>>(),
-        "groups": (0..nodes).map(group).collect::<Vec<_>>(),
-        "types": [{ "name": "account", "in_memory": 118_204 }],
-    })
-}
-
-/// Returns `value` with other values at these JSON pointers.
-pub(crate) fn with<const N: usize>(mut value: Value, changes: [(&str, Value); N]) -> Value {
-    for (pointer, new) in changes {
-        *value.pointer_mut(pointer).unwrap() = new;
-    }
-    value
 }

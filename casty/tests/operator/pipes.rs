@@ -2,7 +2,8 @@
 
 use casty::cluster::{Node, NodeConfig, Tls};
 
-use crate::mock::{Mock, ok, report};
+use crate::fixtures::report;
+use crate::mock::{Mock, ok};
 
 #[tokio::test]
 async fn a_closed_pipe_changes_no_exit_code() {

@@ -4,27 +4,36 @@ use std::fs::File;
 
 use serde_json::{Value, json};
 
-use super::mock::{Mock, Ran, ok};
+use super::fixtures::{error_line, line_with, with};
+use super::mock::{Mock, Ran, json_lines, ok};
 
 const GOOD: &str = "7-0123456789abcdef";
 const UNDO: &str = "9-fedcba9876543210";
 
-fn point(id: &str) -> Value {
-    json!({ "id": id, "time_ms": 1_000 })
+fn line(field: &str) -> Value {
+    line_with("archive-put-back", field)
 }
 
 fn change(id: &str, before: &str) -> Value {
-    let values = json!([{ "path": "cents", "old": "11", "new": "1" }]);
-    let diff = json!({ "type": "a", "id": id, "before": before, "fields": ["cents"], "maps": {}, "values": values, "unlisted": 0 });
-    json!({ "change": { "diff": diff, "writes": 2 } })
+    let changes =
+        [("/change/diff/id", json!(id)), ("/change/diff/before", json!(before)), ("/change/writes", json!(2))];
+    with(line("change"), changes)
+}
+
+fn absent(id: &str) -> Value {
+    with(line("absent"), [("/absent", json!(id))])
+}
+
+fn undo() -> Value {
+    with(line("undo"), [("/undo/id", json!(UNDO))])
 }
 
 fn end(found: u64, changed: u64) -> Value {
-    json!({ "end": { "found": found, "changed": changed } })
+    with(line("end"), [("/end/found", json!(found)), ("/end/changed", json!(changed))])
 }
 
 fn answering(lines: &[Value]) -> Mock {
-    Mock::new([ok(lines.iter().map(|line| format!("{line}\n")).collect::<String>())])
+    Mock::new([ok(json_lines(lines))])
 }
 
 fn put_back(mock: &Mock, arguments: &[&str]) -> Ran {
@@ -37,7 +46,7 @@ fn request(rest: &str) -> String {
 
 #[test]
 fn a_put_back_of_one_entity_says_how_to_undo_it() {
-    let lines = [json!({ "point": point(GOOD) }), change("ann", "stored"), json!({ "undo": point(UNDO) }), end(1, 1)];
+    let lines = [line("point"), change("ann", "stored"), undo(), end(1, 1)];
     let mock = answering(&lines);
     let ran = put_back(&mock, &["ann", "--yes"]);
     for text in [GOOD, "~ cents: 11 → 1", "undoes 2 later writes", &format!("--at {UNDO}"), "Put back 1 entity"] {
@@ -52,7 +61,7 @@ fn a_put_back_of_one_entity_says_how_to_undo_it() {
 
 #[test]
 fn a_dry_run_of_a_type_names_the_entities_that_return_and_those_that_stay() {
-    let mock = answering(&[change("bob", "missing"), json!({ "absent": "dan\u{1b}" }), end(3, 1)]);
+    let mock = answering(&[change("bob", "missing"), absent("dan\u{1b}"), end(3, 1)]);
     let ran = put_back(&mock, &["--all", "--dry-run"]);
     for text in ["DELETED", "dan\\u{1b} is not in the point", "Equal already: 2", "Nothing was changed."] {
         assert!(ran.code == 0 && ran.out.contains(text), "{text}: {ran:?}");
@@ -63,9 +72,11 @@ fn a_dry_run_of_a_type_names_the_entities_that_return_and_those_that_stay() {
 #[test]
 fn the_list_of_written_entities_is_a_file_of_ids() {
     let ids = ["ann", "007", " a\tb\n", "\"é\""];
-    let entity = |id| json!({ "entity": { "id": id, "writes": 2, "first": point(UNDO), "last": point(UNDO), "is_deleted": true } });
+    let entity = |id| {
+        with(line_with("archive-written", "entity"), [("/entity/id", json!(id)), ("/entity/is_deleted", json!(true))])
+    };
     let mut lines = ids.map(entity).to_vec();
-    lines.push(json!({ "end": { "after": point(GOOD), "through": point(UNDO) } }));
+    lines.push(line_with("archive-written", "end"));
     let expected = request(&format!("all=false&dry_run=false {}", ids.map(|id| json!(id).to_string()).join("\n")));
     for format in [None, Some("--json")] {
         let node = answering(&lines);
@@ -84,8 +95,7 @@ fn the_list_of_written_entities_is_a_file_of_ids() {
 
 #[test]
 fn a_put_back_that_breaks_off_fails_and_has_printed_its_undo() {
-    let lines =
-        [json!({ "undo": point(UNDO) }), json!({ "error": { "status": 503, "detail": "cannot reach group 2" } })];
+    let lines = [undo(), error_line(503, "cannot reach group 2")];
     for (lines, code) in [(&lines[..], 3), (&lines[..1], 4)] {
         let mock = answering(lines);
         let ran = put_back(&mock, &["--all", "--yes"]);
@@ -96,7 +106,9 @@ fn a_put_back_that_breaks_off_fails_and_has_printed_its_undo() {
 
 #[test]
 fn a_skipped_entity_is_named_and_fails_the_command() {
-    let skipped = |id, is_partial| json!({ "skipped": { "id": id, "is_partial": is_partial } });
+    let skipped = |id, is_partial| {
+        with(line("skipped"), [("/skipped/id", json!(id)), ("/skipped/is_partial", json!(is_partial))])
+    };
     let mock = answering(&[change("ann", "missing"), skipped("ann", false), skipped("bob", true), end(4, 1)]);
     let ran = put_back(&mock, &["--all", "--yes"]);
     for text in ["ann is SKIPPED", "INCOMPLETE", "Put back 1 entity (deleted since: 0). Equal already: 1."] {
@@ -108,7 +120,7 @@ fn a_skipped_entity_is_named_and_fails_the_command() {
 
 #[test]
 fn a_mistyped_id_is_a_failure() {
-    let ran = put_back(&answering(&[json!({ "absent": "anm" }), end(0, 0)]), &["anm", "--yes"]);
+    let ran = put_back(&answering(&[absent("anm"), end(0, 0)]), &["anm", "--yes"]);
     assert!(ran.code == 1 && ran.err.contains("none of these"), "{ran:?}");
 }
 

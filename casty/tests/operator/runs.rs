@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use super::commands::HOSTILE;
-use super::mock::{Mock, ok, with};
+use super::fixtures::{answer, part, with, without};
+use super::mock::{Mock, edited, ok};
 
 const CONTRACT: &str = r#"format 2
 
@@ -14,29 +15,25 @@ actor shop.Order
 "#;
 
 fn line(id: &str, state: &str) -> Value {
-    json!({
-        "type": "order", "id": id, "run": "7f", "flow": "shop::Checkout", "version": 1, "state": state, "step": id,
-        "began_ms": 0, "ended_ms": null, "has_cancel": false, "is_bound": false, "is_stuck": true, "left": 0,
-    })
+    let changes = [
+        ("/id", json!(id)),
+        ("/run", json!("7f")),
+        ("/state", json!(state)),
+        ("/step", json!(id)),
+        ("/is_stuck", json!(true)),
+    ];
+    with(part("runs", "/runs/0"), changes)
 }
 
 /// A cancelled run whose first undo fails.
 fn run(text: &str) -> Value {
-    let undo = json!({ "state": "under way", "ended_ms": null, "failures": 3, "error": text });
-    json!({
-        "type": "order", "id": "ann", "run": "7f", "flow": "shop::Checkout", "version": 1, "state": "undoing",
-        "began_ms": 0, "ended_ms": null, "deadline_ms": null, "bound_by": null, "stuck": null, "skip": 6, "round": 0, "read_ms": 60_000,
-        "cancel": { "cause": "operator", "reason": null, "is_forced": false, "waits": false },
-        "steps": [{
-            "number": 1, "kind": "call", "name": "shop::Hold", "target_type": "show", "target_id": "opera", "state": "ended",
-            "began_ms": 0, "ended_ms": 2_000, "deadline_ms": null, "failures": 0, "error": null, "undo": undo,
-        }],
-    })
+    let step = with(part("run", "/steps/0"), [("/undo/error", json!(text))]);
+    with(answer("run"), [("/run", json!("7f")), ("/steps", json!([step]))])
 }
 
 #[test]
 fn a_list_follows_its_pages_and_shows_users_text_as_text() {
-    let page = |id, has_more| ok(json!({ "runs": [line(id, "open")], "has_more": has_more }));
+    let page = |id, has_more| edited("runs", [("/runs", json!([line(id, "open")])), ("/has_more", json!(has_more))]);
     let mock = Mock::new([page("ann", true), page(HOSTILE, false)]);
     let out = mock.run(&["runs", "--flow", "checkout", "--outcome", "open,failed"]).out;
     assert!(out.lines().count() == 3 && out.contains("stuck") && !out.contains('\u{1b}'), "{out}");
@@ -52,7 +49,7 @@ fn a_run_shows_its_steps_and_undos() {
     let expected = "\
 order ann 7f
 shop::Checkout, version 1: undoing, begun 1m ago
-   1  call shop::Hold to show opera: ended after 2s
+   1  call shop::Buy to order opera: ended after 2s
       undo: under way, 3 failures: closed
 Cancel: operator
 ";
@@ -61,10 +58,10 @@ Cancel: operator
 
 #[test]
 fn a_cancel_of_many_takes_the_queued_runs_first_and_fails_if_one_goes_on() {
-    let list = json!({ "runs": [line("ann", "open"), line("bob", "queued")], "has_more": false });
+    let list = edited("runs", [("/runs", json!([line("ann", "open"), line("bob", "queued")]))]);
     let bound = with(run(""), [("/cancel/waits", json!(true)), ("/bound_by", json!(1))]);
-    let done = |run| ok(json!({ "done": [run], "errors": [] }));
-    let mock = Mock::new([ok(list), done(run("")), done(bound)]);
+    let done = |run| edited("cancel-runs", [("/done/0", run)]);
+    let mock = Mock::new([list, done(run("")), done(bound)]);
     let ran = mock.run(&["runs", "cancel", "--step", "pay", "--yes"]);
     assert!(ran.code != 0 && ran.out.contains("goes on, because its step 1 has no undo"), "{ran:?}");
     let requests = mock.requests();
@@ -84,20 +81,27 @@ fn nothing_is_cancelled_or_skipped_without_a_target_or_without_consent() {
 fn a_skip_names_the_undo_that_it_has_read() {
     let mock = Mock::new([ok(run("closed"))]);
     let out = mock.run(&["runs", "skip", "order", "ann", "7f", "--yes"]).out;
-    assert!(out.contains("the undo of step 1, call shop::Hold to show opera"), "{out}");
+    assert!(out.contains("the undo of step 1, call shop::Buy to order opera"), "{out}");
     assert!(mock.requests()[1].contains(r#""skip":6"#), "{:?}", mock.requests());
 }
 
 #[test]
 fn a_fan_out_shows_its_counts_and_names_its_items_as_text() {
-    let named = json!([{ "target_type": "seat", "target_id": HOSTILE, "state": "left" }]);
-    let mut run = run("");
-    run["steps"][0]["items"] =
-        json!({ "total": 9, "succeeded": 7, "refused": 2, "open": 0, "left": 1, "named": named });
-    run["parent"] = json!({ "type": "show", "id": "opera", "run": "8a" });
+    let changes = [
+        ("/steps/1/items/total", json!(9)),
+        ("/steps/1/items/succeeded", json!(7)),
+        ("/steps/1/items/refused", json!(2)),
+        ("/steps/1/items/open", json!(0)),
+        ("/steps/1/items/left", json!(1)),
+        ("/steps/1/items/named/0/target_id", json!(HOSTILE)),
+        ("/steps/1/items/named/0/state", json!("left")),
+        ("/parent", part("run.child", "/parent")),
+        ("/parent/run", json!("8a")),
+    ];
+    let run = with(answer("run.fan-out"), changes);
     let out = Mock::new([ok(run)]).run(&["runs", "show", "order", "ann", "7f"]).out;
-    assert!(out.contains("9 items: 7 succeeded, 2 refused, 0 open, 1 left\n        left: seat "), "{out}");
-    assert!(out.contains("Parent: show opera 8a") && !out.contains('\u{1b}'), "{out}");
+    assert!(out.contains("9 items: 7 succeeded, 2 refused, 0 open, 1 left\n        left: order "), "{out}");
+    assert!(out.contains("Parent: order ann 8a") && !out.contains('\u{1b}'), "{out}");
 }
 
 #[test]
@@ -107,13 +111,13 @@ fn a_contract_strands_the_runs_whose_version_or_open_step_it_lacks() {
     std::fs::write(&contract, CONTRACT).unwrap();
     let against = |counts: &[(u32, &str)], errors: &[&str]| {
         let count = |(version, step): &(u32, &str)| {
-            json!({
-                "type": "order", "flow": "shop::Checkout", "version": version, "kind": "sleep", "step": step, "runs": 3, "stuck": 0,
-                "earliest_ms": 0, "earliest_id": "ann",
-            })
+            let changes =
+                [("/version", json!(version)), ("/kind", json!("sleep")), ("/step", json!(step)), ("/runs", json!(3))];
+            // Nodes before 0.1.4 do not list the guards.
+            without(with(part("flows", "/flows/0"), changes), ["/added_steps"])
         };
-        let list = json!({ "flows": counts.iter().map(count).collect::<Vec<_>>(), "errors": errors });
-        Mock::new([ok(list)]).run(&["runs", "--against", contract.to_str().unwrap()])
+        let list = edited("flows", [("/flows", counts.iter().map(count).collect()), ("/errors", json!(errors))]);
+        Mock::new([list]).run(&["runs", "--against", contract.to_str().unwrap()])
     };
     assert_eq!(against(&[(1, "pause")], &[]).code, 0);
     assert!(against(&[(1, "pause")], &["a group has no leader"]).code > 1);
@@ -128,15 +132,14 @@ fn a_guard_can_be_removed_unless_a_run_has_skipped_its_step() {
     let contract = folder.path().join("casty.contract");
     std::fs::write(&contract, format!("{CONTRACT}      step sleep \"new\"\n      step sleep \"last\"\n")).unwrap();
     let against = |state: &str, names: &[&str]| {
-        let count = json!({
-            "type": "order", "flow": "shop::Checkout", "version": 1, "kind": "due", "step": null, "runs": 1, "stuck": 0,
-            "earliest_ms": 0, "earliest_id": "ann", "added_steps": ["sleep \"new\""],
-        });
-        let steps: Vec<_> = names.iter().map(|name| json!({ "kind": "sleep", "name": name })).collect();
+        let changes = [("/kind", json!("due")), ("/step", json!(null)), ("/added_steps", json!(["sleep \"new\""]))];
+        let count = with(part("flows", "/flows/0"), changes);
+        let step = |name| with(part("run.child", "/steps/0"), [("/kind", json!("sleep")), ("/name", json!(name))]);
+        let steps: Vec<_> = names.iter().map(step).collect();
         let mock = Mock::new([
-            ok(json!({ "flows": [count], "errors": [] })),
-            ok(json!({ "runs": [line("ann", "open")], "has_more": false })),
-            ok(json!({ "version": 1, "state": state, "steps": steps })),
+            edited("flows", [("/flows", json!([count]))]),
+            edited("runs", [("/runs", json!([line("ann", "open")]))]),
+            edited("run", [("/state", json!(state)), ("/steps", json!(steps))]),
         ]);
         mock.run(&["runs", "--against", contract.to_str().unwrap()])
     };
