@@ -17,6 +17,7 @@ mod open_files;
 mod pipes;
 mod put_back;
 mod recover;
+mod routes;
 mod runs;
 mod s3;
 mod sections;
