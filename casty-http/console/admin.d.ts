@@ -18,7 +18,7 @@ interface Cluster {
     headline: string;
     advice: string;
     may_fail: number | null;
-    findings: { status: Status; text: string; remedy: string }[];
+    findings: { kind: string; status: Status; text: string; remedy: string }[];
   };
   nodes: Member[];
   groups: Group[];

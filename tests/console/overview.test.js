@@ -34,7 +34,7 @@ withMock('the heading and the findings say each thing once', async (mock) => {
   assert.deepEqual([hero.match(/is unreachable/g)?.length, hero.match(/may fail/g)?.length], [1, 1]);
 
   const [text, remedy] = ['2 of 21 groups cannot store writes.', 'Enlarge the disk.'];
-  mock.report.health = { status: 'unavailable', headline: text, advice: remedy, may_fail: null, findings: [{ status: 'unavailable', text, remedy }] };
+  mock.report.health = { status: 'unavailable', headline: text, advice: remedy, may_fail: null, findings: [{ kind: 'no_space_for_writes', status: 'unavailable', text, remedy }] };
   await tick();
   await sees(page, 'h1', text, remedy);
   assert.equal(await page.locator('.findings li').count(), 0);

@@ -80,7 +80,7 @@ export function withFailingCalls(cluster) {
   Object.assign(deposit, { failed: 91_800, causes: { overloaded: 1800, timeout: 90_000 }, is_failing: true, p99_us: 1e6 });
   Object.assign(balance, { failed: 12, causes: { unavailable: 12 } });
   const remedy = 'Most time out or find no room. `casty top` names the overloaded entities.';
-  cluster.health.findings.push({ status: 'degraded', text: '25 % of the calls of `bank::Deposit` to `account` fail.', remedy });
+  cluster.health.findings.push({ kind: 'calls_failing', status: 'degraded', text: '25 % of the calls of `bank::Deposit` to `account` fail.', remedy });
   return cluster;
 }
 
@@ -124,7 +124,7 @@ function health(nodes, lost, groups) {
   const stopped = groups.filter((group) => group.spare < 0).length;
   const text = `${lost.join(' and ')} ${lost.length > 1 ? 'are' : 'is'} unreachable.`;
   const remedy = `Start ${lost[0]} again with the same \`node_id\`, and stop no other node until it has caught up.`;
-  const findings = [{ status: /** @type {Status} */ ('degraded'), text, remedy }];
+  const findings = [{ kind: 'node_unreachable', status: /** @type {Status} */ ('degraded'), text, remedy }];
   if (stopped) {
     const headline = `${stopped} of ${groups.length} groups have no majority.`;
     return { status: 'unavailable', headline, advice: `Start ${lost.join(' or ')}.`, may_fail: null, findings };
