@@ -17,7 +17,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::Config;
-use super::routes::blocking;
+use super::call::blocking;
 use crate::body::{invalid, parse_json, parse_query};
 use crate::problem::{Kind, Problem};
 

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::extract::OriginalUri;
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use casty::monitor::{ClusterReport, MonitorError};
-use futures_util::{FutureExt, StreamExt, TryStreamExt};
-use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use futures_util::{StreamExt, TryStreamExt};
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
@@ -15,30 +14,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::task::{JoinError, spawn_blocking};
 
 use super::audit::{self, Audit, Request};
 use super::backups::{Backup, Backups, Destination};
+use super::call::{answer, blocking, ok, to_the_end};
 use super::controls::{Goal, OfCanary, OfWork};
 use super::data::{Change, Export};
 use super::erase::{self, Erase};
 use super::mirrors::{OfMirror, Wait};
 use super::output::{lines, of_parts, streamed};
+use super::pages::{add_slash, file, probe};
 use super::put_back::OfPoint;
 use super::state::Entity;
 use super::stuck::{self, Repair};
 use super::{Config, Shared, archive, download, runs};
-use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
+use crate::body::{JSON_LINES, invalid, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
 use crate::tokens::{Holder, Role};
 
 /// The most ids in one page.
 const LISTED_IDS_MAX: usize = 1_000;
-
-/// The page loads only its own files, and no other page may frame it.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
-                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 #[derive(Clone, Copy)]
 enum Route {
@@ -208,18 +204,6 @@ struct Cluster<'a> {
     report: &'a ClusterReport,
     role: Option<Role>,
     backup: Option<Backup>,
-}
-
-impl From<MonitorError> for Problem {
-    fn from(error: MonitorError) -> Self {
-        let kind = match error {
-            MonitorError::NotFound(_) => Kind::NotFound,
-            MonitorError::Refused(_) => Kind::Refused,
-            MonitorError::Unknown(_) => Kind::UnknownOutcome,
-            _ => Kind::Unavailable,
-        };
-        Self::new(kind, error.to_string())
-    }
 }
 
 /// A request that has passed all checks which the routes share.
@@ -495,53 +479,4 @@ impl Shared {
 
 fn query<T: DeserializeOwned>(head: &Parts) -> Result<T, Problem> {
     parse_query(head.uri.query().unwrap_or_default())
-}
-
-pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    spawn_blocking(work).await.map_err(panicked)
-}
-
-/// Runs a change of data also if its caller goes away, so that the log has all that was changed.
-async fn to_the_end<T: Send + 'static>(
-    permit: Option<OwnedSemaphorePermit>,
-    change: impl Future<Output = Result<T, Problem>> + Send + 'static,
-) -> Result<T, Problem> {
-    tokio::spawn(change.inspect(move |_| drop(permit))).await.map_err(panicked)?
-}
-
-fn panicked(_: JoinError) -> Problem {
-    Problem::new(Kind::Failed, "cannot answer: the program has panicked; see its log")
-}
-
-fn ok(value: &impl Serialize) -> Result<Response, Problem> {
-    answer(StatusCode::OK, value)
-}
-
-fn answer(status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {
-    let json = serde_json::to_vec(value)
-        .map_err(|error| Problem::new(Kind::Failed, format!("cannot write the answer: {error}")))?;
-    Ok(json_response(status, json))
-}
-
-fn probe(passes: bool, otherwise: &str) -> Response {
-    let (status, text) = if passes { (StatusCode::OK, "ok") } else { (StatusCode::SERVICE_UNAVAILABLE, otherwise) };
-    (status, [(CACHE_CONTROL, "no-store")], format!("{text}\n")).into_response()
-}
-
-fn file(content_type: &'static str, text: &'static str) -> Response {
-    let headers = [
-        (CONTENT_TYPE, content_type),
-        (CONTENT_SECURITY_POLICY, POLICY),
-        (CACHE_CONTROL, "no-cache"),
-        (REFERRER_POLICY, "no-referrer"),
-        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ];
-    (headers, text).into_response()
-}
-
-/// Redirects `/admin` to `/admin/` in a router that nests the service, because the page has relative links.
-fn add_slash(head: &Parts) -> Option<Response> {
-    let OriginalUri(uri) = head.extensions.get()?;
-    let last = uri.path().rsplit('/').next().filter(|last| !last.is_empty())?;
-    Some(Redirect::temporary(&format!("./{last}/")).into_response())
 }

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use super::Config;
 use super::audit::Audit;
-use super::routes::blocking;
+use super::call::blocking;
 use crate::body::invalid;
 use crate::problem::Problem;
 
