@@ -20,6 +20,29 @@ impl Operator {
     }
 }
 
+/// What the caller of a route needs.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Needs {
+    NoToken,
+    /// This role or a higher one.
+    AtLeast(Role),
+    /// The role `view` if the program protects its metrics, and otherwise no token.
+    MetricsRole,
+    /// At least the role `export`, or the role `export-only`.
+    AnyExportRole,
+}
+
+impl Needs {
+    pub(super) fn role(self, metrics_need_token: bool) -> Option<Role> {
+        match self {
+            Self::NoToken => None,
+            Self::AtLeast(role) => Some(role),
+            Self::MetricsRole => metrics_need_token.then_some(Role::View),
+            Self::AnyExportRole => Some(Role::Export),
+        }
+    }
+}
+
 pub(super) type Login = dyn Fn(Parts) -> BoxFuture<'static, Option<Operator>> + Send + Sync;
 
 /// The ways in which operators prove who they are. Any one of them is enough.

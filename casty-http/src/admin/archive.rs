@@ -8,22 +8,23 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
-use crate::body::parse_json;
+use super::call::{Answer, Call, accepted, ok, to_the_end};
+use super::output::lines;
 use crate::problem::{Kind, Problem};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfWritten {
+struct OfWritten {
     r#type: String,
     from: At,
     to: Option<At>,
 }
 
-pub(super) async fn list(monitor: &Monitor) -> Result<Value, Problem> {
-    Ok(json!({ "timelines": monitor.archive()?.list().await? }))
+pub(super) async fn list(call: Call) -> Answer {
+    ok(&json!({ "timelines": call.monitor.archive()?.list().await? }))
 }
 
-pub(super) async fn point(monitor: &Monitor, body: &[u8]) -> Result<Value, Problem> {
+pub(super) async fn point(call: Call) -> Answer {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Of {
@@ -31,32 +32,51 @@ pub(super) async fn point(monitor: &Monitor, body: &[u8]) -> Result<Value, Probl
         base: bool,
     }
 
-    let Of { base } = parse_json(body)?;
-    let archive = monitor.archive()?;
-    Ok(json!(if base { archive.base().await? } else { archive.point().await? }))
+    let Of { base } = call.json()?;
+    let archive = call.monitor.archive()?;
+    ok(&json!(if base { archive.base().await? } else { archive.point().await? }))
 }
 
-pub(super) async fn verified(monitor: &Monitor, body: &[u8]) -> Result<Value, Problem> {
+pub(super) async fn verified(call: Call) -> Answer {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Of {
         failure: Option<String>,
     }
 
-    let Of { failure } = parse_json(body)?;
-    monitor.archive()?.note_verification(failure.as_deref()).await?;
-    Ok(json!({}))
+    let Of { failure } = call.json()?;
+    call.monitor.archive()?.note_verification(failure.as_deref()).await?;
+    ok(&json!({}))
+}
+
+pub(super) async fn report(call: Call) -> Answer {
+    ok(&call.monitor.archive()?.report().await?)
+}
+
+pub(super) async fn written(call: Call) -> Answer {
+    let of: OfWritten = call.query()?;
+    Ok(lines(&call.head, call.permit, move |out| of.write_to(&call.monitor, out)))
+}
+
+pub(super) async fn drop_points(call: Call) -> Answer {
+    let dropped: Dropped = call.json()?;
+    ok(&to_the_end(call.permit, dropped.run(call.monitor)).await?)
+}
+
+pub(super) async fn retire(call: Call) -> Answer {
+    call.monitor.archive()?.retire().await?;
+    accepted(&json!({}))
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Dropped {
+enum Dropped {
     Before(At),
     Timeline(TimelineId),
 }
 
 impl Dropped {
-    pub(super) async fn run(self, monitor: Monitor) -> Result<Value, Problem> {
+    async fn run(self, monitor: Monitor) -> Result<Value, Problem> {
         let archive = monitor.archive()?;
         let mut answer = match self {
             Self::Before(at) => json!({ "first": archive.drop_before(at).await? }),
@@ -73,7 +93,7 @@ impl Dropped {
 
 impl OfWritten {
     /// Writes a line for each entity. This blocks.
-    pub(super) fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
+    fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
         let writes = Handle::current().block_on(async {
             // A mistyped name must not look like a type without writes.
             drop(monitor.ids(&self.r#type, "")?);

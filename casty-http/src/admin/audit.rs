@@ -1,6 +1,7 @@
 //! Writes each request that changes something to the audit record and to the log, and lists the record.
 //!
-//! A route is recorded unless this file exempts it. Its handler only has to [note](Audit::note) the entities that it has changed.
+//! The table of routes says which requests are recorded. A handler only has to [note](Audit::note) the entities that it
+//! has changed.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,12 +14,11 @@ use http::request::Parts;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::Config;
-use super::call::blocking;
-use crate::body::{invalid, parse_json, parse_query};
+use super::call::{Answer, Call, blocking, ok};
+use crate::body::{invalid, parse_query};
 use crate::problem::{Kind, Problem};
 
 /// The most entries in one page.
@@ -28,20 +28,50 @@ const LISTED_CHANGES_MAX: usize = 1_000;
 const KEPT: [&str; 11] =
     ["type", "flow", "node", "name", "backup", "at", "all", "force", "before", "timeline", "groups"];
 
-/// The actions that only make or check copies. Timers send them, so they would crowd the record.
-const ROUTINE: [&str; 6] =
-    ["backup", "backup-copy", "download-backup", "archive/point", "archive/verified", "archive/report"];
+/// Which requests of a route get an entry in the audit record.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Audited {
+    /// The route only reads, or makes or checks copies. Timers send such requests, so they would crowd the record.
+    Never,
+    /// A request is refused if its entry cannot be written.
+    Always(Targets),
+    /// Like `Always`, except for requests with `dry_run`.
+    UnlessDry(Targets),
+    /// A request proceeds even without an entry. It changes no entity, and may be needed to repair the meta group.
+    IfPossible,
+}
 
-/// The actions that go on without an entry. They change no entity, and may be the way out of the trouble of the meta group.
-const URGENT: [&str; 6] = ["leave", "remove", "compact", "pause", "resume", "canary/stop"];
+/// The entities that a request may change.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Targets {
+    /// The one in the arguments `type` and `id`, if the request has them.
+    Named,
+    /// All entities of the argument `type`.
+    WholeType,
+    /// Those in the lines of the body.
+    InLines,
+    /// Those in the argument `runs`.
+    InRuns,
+    /// The owners of the stuck work in the argument `key` or `keys`.
+    OfKeys,
+    /// One whose id neither the record nor the log may learn.
+    Erased,
+}
 
-/// The action whose entity the record and the log must not learn.
-const ERASE: &str = "erase";
+impl Audited {
+    fn targets(self) -> Targets {
+        match self {
+            Self::Always(targets) | Self::UnlessDry(targets) => targets,
+            Self::Never | Self::IfPossible => Targets::Named,
+        }
+    }
+}
 
-/// A request of an operator, as far as it can be read without knowing its route.
+/// A request of an operator, as far as it can be read without its handler.
 pub(super) struct Request {
     operator: Arc<str>,
     action: String,
+    audited: Audited,
     /// The query or the JSON body, whichever the handler reads.
     source: String,
     /// Strings are without their quotes, and all else is JSON.
@@ -56,14 +86,19 @@ struct OfEntity {
 }
 
 impl Request {
-    pub(super) fn new(operator: Arc<str>, head: &Parts, body: Bytes, has_json: bool) -> Result<Self, Problem> {
+    pub(super) fn new(
+        operator: Arc<str>,
+        head: &Parts,
+        body: Bytes,
+        has_json: bool,
+        audited: Audited,
+    ) -> Result<Self, Problem> {
         let action = head.uri.path().trim_start_matches("/api/v1/").to_owned();
         if !has_json {
             let source = head.uri.query().unwrap_or_default().to_owned();
             let arguments = parse_query::<Vec<(String, String)>>(&source)?.into_iter().collect();
-            return Ok(Self { operator, action, source, arguments, body });
+            return Ok(Self { operator, action, audited, source, arguments, body });
         }
-        let body = name_arguments(&action, body)?;
         let mut arguments = BTreeMap::new();
         // The handler refuses a body that is no JSON.
         for (name, value) in serde_json::from_slice::<BTreeMap<String, &RawValue>>(&body).unwrap_or_default() {
@@ -71,12 +106,7 @@ impl Request {
                 arguments.insert(name, serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()));
             }
         }
-        Ok(Self { operator, action, source: String::from_utf8_lossy(&body).into_owned(), arguments, body })
-    }
-
-    /// Returns the body for the handler, which must read the same arguments as the record.
-    pub(super) fn body(&self) -> Bytes {
-        self.body.clone()
+        Ok(Self { operator, action, audited, source: String::from_utf8_lossy(&body).into_owned(), arguments, body })
     }
 
     pub(super) fn log(&self, path: &str) {
@@ -84,11 +114,13 @@ impl Request {
         tracing::debug!(operator = %label(&self.operator), path = %label(&path), arguments = %line(&self.in_full()), "the request has these arguments");
     }
 
-    /// Returns whether a POST with these arguments gets an entry.
+    /// Returns whether the request gets an entry.
     pub(super) fn is_change(&self) -> bool {
-        let has_dry_runs = matches!(self.action.as_str(), "import" | "put-back" | "archive/put-back" | ERASE);
-        let is_dry = has_dry_runs && self.get("dry_run") == Some("true");
-        !is_dry && !ROUTINE.contains(&self.action.as_str())
+        match self.audited {
+            Audited::Never => false,
+            Audited::Always(_) | Audited::IfPossible => true,
+            Audited::UnlessDry(_) => self.get("dry_run") != Some("true"),
+        }
     }
 
     fn get(&self, name: &str) -> Option<&str> {
@@ -107,17 +139,21 @@ impl Request {
         KEPT.iter().filter_map(word).collect::<Vec<_>>().join(" ")
     }
 
+    fn erases(&self) -> bool {
+        self.audited.targets() == Targets::Erased
+    }
+
     fn in_full(&self) -> String {
-        if self.action == ERASE { self.detail() } else { self.source.clone() }
+        if self.erases() { self.detail() } else { self.source.clone() }
     }
 
     /// Returns the entities that the request may change. A type without an id stands for all its entities.
     async fn targets(&self, monitor: &Monitor, config: &Config) -> Result<Vec<(String, Option<String>)>, Problem> {
         let one = |OfEntity { r#type, id }| (r#type, Some(id));
         let entity_type = self.get("type").map(str::to_owned);
-        let mut targets: Vec<_> = match self.action.as_str() {
-            ERASE => Vec::new(),
-            "import" => {
+        let mut targets: Vec<_> = match self.audited.targets() {
+            Targets::Erased => Vec::new(),
+            Targets::InLines => {
                 let body = self.body.clone();
                 let read =
                     move || serde_json::Deserializer::from_slice(&body).into_iter().map(|it| it.map(one)).collect();
@@ -125,16 +161,18 @@ impl Request {
                 // The import reads more forms of lines than this does.
                 named.unwrap_or_else(|_| config.repairable.keys().map(|name| (name.clone(), None)).collect())
             }
-            "archive/put-back" => entity_type.into_iter().map(|name| (name, None)).collect(),
-            "cancel-runs" => self.list("runs").into_iter().map(one).collect(),
-            "retry" | "discard" => {
+            Targets::WholeType => entity_type.into_iter().map(|name| (name, None)).collect(),
+            Targets::InRuns => self.list("runs").into_iter().map(one).collect(),
+            Targets::OfKeys => {
                 let mut keys: Vec<String> = self.list("keys");
                 keys.extend(self.get("key").map(str::to_owned));
                 keys.sort_unstable();
                 let stuck = monitor.stuck().await?.stuck.into_iter().filter(|it| keys.binary_search(&it.key).is_ok());
                 stuck.map(|it| (it.entity_type, Some(it.id.as_str().to_owned()))).collect()
             }
-            _ => entity_type.zip(self.get("id")).map(|(name, id)| (name, Some(id.to_owned()))).into_iter().collect(),
+            Targets::Named => {
+                entity_type.zip(self.get("id")).map(|(name, id)| (name, Some(id.to_owned()))).into_iter().collect()
+            }
         };
         // Only the types of the cluster have a bounded number and size. The handler refuses the others.
         let mut known = BTreeMap::new();
@@ -154,7 +192,7 @@ impl Request {
         }
         let entry = match change.begin().await {
             Ok(entry) => entry,
-            Err(_) if URGENT.contains(&self.action.as_str()) => None,
+            Err(_) if self.audited == Audited::IfPossible => None,
             Err(error) => {
                 return Err(Problem::new(Kind::Unavailable, format!("{error}; the request has changed nothing")));
             }
@@ -169,31 +207,8 @@ impl Request {
             "an operator begins a change"
         );
         let change = Arc::new(Mutex::new(Some(change)));
-        Ok(Audit { change, entry, has_targets: !targets.is_empty(), erases: self.action == ERASE })
+        Ok(Audit { change, entry, has_targets: !targets.is_empty(), erases: self.erases() })
     }
-}
-
-/// Turns an array of arguments, which some routes accept, into an object.
-fn name_arguments(action: &str, body: Bytes) -> Result<Bytes, Problem> {
-    if !body.trim_ascii_start().starts_with(b"[") {
-        return Ok(body);
-    }
-    let refusal = || invalid("the body", "it is an array that does not fit the route", "send an object");
-    let names: &[&str] = match action {
-        "backup" | "download-backup" => &[],
-        "leave" | "remove" => &["node"],
-        "remove-machine" => &["name"],
-        "retry" | "discard" => &["key", "keys"],
-        "delete" => &["type", "id"],
-        "put-back" => &["type", "id", "backup"],
-        _ => return Err(refusal()),
-    };
-    let values: Vec<Value> = parse_json(&body)?;
-    if values.len() != names.len() {
-        return Err(refusal());
-    }
-    let object: Value = names.iter().copied().zip(values).collect();
-    Ok(object.to_string().into())
 }
 
 fn number(entry: Option<u64>) -> String {
@@ -272,7 +287,7 @@ impl Audit {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Filter {
+struct Filter {
     r#type: Option<String>,
     id: Option<String>,
     by: Option<String>,
@@ -282,8 +297,12 @@ pub(super) struct Filter {
     limit: Option<usize>,
 }
 
+pub(super) async fn list(call: Call) -> Answer {
+    ok(&call.query::<Filter>()?.list(&call.monitor).await?)
+}
+
 impl Filter {
-    pub(super) async fn list(self, monitor: &Monitor) -> Result<AuditList, Problem> {
+    async fn list(self, monitor: &Monitor) -> Result<AuditList, Problem> {
         let mut query = AuditQuery::default();
         query.limit = self.limit.unwrap_or(query.limit);
         if !(1..=LISTED_CHANGES_MAX).contains(&query.limit) {

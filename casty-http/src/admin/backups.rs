@@ -14,10 +14,12 @@ use casty::monitor::Monitor;
 use casty::text::{label, line};
 use parking_lot::Mutex;
 use serde::Serialize;
+use serde_json::json;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
+use super::call::{Answer, Call, accepted};
 use crate::meters;
 use crate::problem::{Kind, Problem};
 
@@ -70,6 +72,16 @@ enum State {
     Running,
     Done,
     Failed,
+}
+
+pub(super) async fn start(call: Call) -> Answer {
+    // A request never names the folder of a backup.
+    call.refuse_arguments()?;
+    let Some(backups) = call.config.backups.clone() else {
+        let detail = "cannot begin a backup: this node has no folder for it; set `http.backup_dir`, or use `casty backup --into`";
+        return Err(Problem::new(Kind::Refused, detail));
+    };
+    accepted(&json!({ "name": backups.begin(&call.monitor, Destination::Node)?.name }))
 }
 
 pub(super) fn millis(time: SystemTime) -> u64 {

@@ -21,15 +21,18 @@ use tokio::runtime::Handle;
 use super::Config;
 use super::audit::Audit;
 use super::backups::Backups;
+use super::call::{Answer, Call, ok, to_the_end};
+use super::output;
 use crate::body::invalid;
 use crate::problem::{Kind, Problem};
+use crate::tokens::Role;
 
 /// The most ids in one line of the log.
 const LOGGED_IDS_MAX: usize = 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfExport {
+struct OfExport {
     r#type: Option<String>,
     id: Option<String>,
     backup: Option<String>,
@@ -38,7 +41,7 @@ pub(super) struct OfExport {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfImport {
+struct OfImport {
     first_line: Option<u32>,
     #[serde(default)]
     dry_run: bool,
@@ -48,7 +51,7 @@ pub(super) struct OfImport {
 }
 
 /// An export that the program allows.
-pub(super) struct Export {
+struct Export {
     types: Vec<JsonLines>,
     /// The types of the cluster that the export lacks.
     left_out: Vec<String>,
@@ -113,14 +116,20 @@ impl Deleted {
     }
 }
 
+pub(super) async fn export(call: Call) -> Answer {
+    let may_be_full = call.role >= Some(Role::Export);
+    let export = Export::prepare(&call.monitor, &call.config, call.query()?, may_be_full).await?;
+    Ok(output::lines(&call.head, call.permit, move |out| export.write_to(&call.monitor, out)))
+}
+
+pub(super) async fn import(call: Call) -> Answer {
+    let import = Change::of(&call).import(call.query()?, call.body);
+    ok(&to_the_end(call.permit, import).await?)
+}
+
 impl Export {
     /// `may_be_full` says whether the operator may get hidden values.
-    pub(super) async fn prepare(
-        monitor: &Monitor,
-        config: &Config,
-        of: OfExport,
-        may_be_full: bool,
-    ) -> Result<Self, Problem> {
+    async fn prepare(monitor: &Monitor, config: &Config, of: OfExport, may_be_full: bool) -> Result<Self, Problem> {
         let OfExport { r#type, id, backup, at } = of;
         if backup.is_some() && at.is_some() {
             return Err(invalid("the query", "it has both `backup` and `at`", "remove one"));
@@ -160,7 +169,7 @@ impl Export {
     }
 
     /// Writes the lines, and returns their summary. This blocks.
-    pub(super) fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
+    fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
         let unpacked = self.at.map(|at| Handle::current().block_on(monitor.archive()?.unpack(at))).transpose()?;
         let backup = unpacked.as_ref().map(UnpackedPoint::folder).or(self.backup.as_deref());
         let mut summary = ExportSummary::default();
@@ -196,7 +205,16 @@ pub(super) struct Change {
 }
 
 impl Change {
-    pub(super) async fn import(
+    pub(super) fn of(call: &Call) -> Self {
+        Self {
+            monitor: call.monitor.clone(),
+            config: call.config.clone(),
+            operator: call.operator.clone(),
+            audit: call.audit.clone(),
+        }
+    }
+
+    async fn import(
         self,
         OfImport { first_line, dry_run, partial }: OfImport,
         lines: Bytes,

@@ -8,6 +8,7 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -19,7 +20,9 @@ use serde_json::json;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
-use super::backups::{Backup, Begun, millis};
+use super::backups::{Backup, Backups, Begun, Destination, millis};
+use super::call::{Answer, Call, accepted};
+use super::output::streamed;
 use crate::problem::{Kind, Problem};
 
 const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
@@ -38,7 +41,7 @@ const PADDING_BYTES: usize = 32 << 10;
 
 /// The query of a download. Nodes of 0.1.2 ignore it.
 #[derive(Deserialize)]
-pub(super) struct Download {
+struct Download {
     #[serde(default)]
     confirm: bool,
 }
@@ -46,15 +49,35 @@ pub(super) struct Download {
 /// The result of a copy, as the caller reports it.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum CopyResult {
+enum CopyResult {
     /// Has the receipt.
     Verified(BackupReport),
     /// Has the cause.
     Failed(String),
 }
 
+pub(super) async fn start(call: Call) -> Answer {
+    call.refuse_arguments()?;
+    let backups = match &call.config.backups {
+        Some(backups) => backups.clone(),
+        None => Arc::new(Backups::temporary(&call.monitor)?),
+    };
+    let download: Download = call.query()?;
+
+    let begun = backups.begin(&call.monitor, Destination::Download)?;
+    Ok(streamed(&call.head, "application/octet-stream", move |out| {
+        let _permit = call.permit;
+        download.send(&call.monitor, begun, out)
+    }))
+}
+
+pub(super) async fn confirm(call: Call) -> Answer {
+    call.json::<CopyResult>()?.note(&call.monitor)?;
+    accepted(&json!({}))
+}
+
 impl CopyResult {
-    pub(super) fn note(self, monitor: &Monitor) -> Result<(), Problem> {
+    fn note(self, monitor: &Monitor) -> Result<(), Problem> {
         let now = SystemTime::now();
         match self {
             Self::Verified(receipt) => {
@@ -76,7 +99,7 @@ impl CopyResult {
 
 impl Download {
     /// Writes the progress of a backup, and then its files. This blocks.
-    pub(super) fn send(&self, monitor: &Monitor, mut begun: Begun, out: &mut dyn Write) -> io::Result<()> {
+    fn send(&self, monitor: &Monitor, mut begun: Begun, out: &mut dyn Write) -> io::Result<()> {
         let followed = follow(&mut begun, out);
         // The backup continues without its caller.
         drop(Handle::current().block_on(begun.progress.wait_for(Backup::has_ended)));

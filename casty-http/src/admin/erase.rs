@@ -5,13 +5,14 @@ use casty::text::label;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::call::{Answer, Call, ok, to_the_end};
 use super::data::Change;
 use crate::problem::Problem;
 
 /// The id and the texts are personal data, so no log and no record may have them.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Erase {
+struct Erase {
     r#type: String,
     id: String,
     #[serde(default)]
@@ -21,7 +22,7 @@ pub(super) struct Erase {
 }
 
 impl Erase {
-    pub(super) async fn run(self, change: Change) -> Result<Value, Problem> {
+    async fn run(self, change: Change) -> Result<Value, Problem> {
         let Self { r#type, id, texts, dry_run } = self;
         let texts: Vec<_> = texts.iter().map(String::as_str).collect();
         if dry_run {
@@ -37,7 +38,18 @@ impl Erase {
     }
 }
 
-pub(super) async fn compact(change: Change) -> Result<Value, Problem> {
+pub(super) async fn erase(call: Call) -> Answer {
+    let erase = call.json::<Erase>()?.run(Change::of(&call));
+    ok(&to_the_end(call.permit, erase).await?)
+}
+
+pub(super) async fn compact(call: Call) -> Answer {
+    call.refuse_arguments()?;
+    let compact = compact_nodes(Change::of(&call));
+    ok(&to_the_end(call.permit, compact).await?)
+}
+
+async fn compact_nodes(change: Change) -> Result<Value, Problem> {
     let nodes = change.monitor.compact().await;
     // This node leads the compaction, so one that has stopped does not complete later.
     if nodes.is_err() {

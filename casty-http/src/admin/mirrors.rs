@@ -14,8 +14,9 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::Config;
-use super::output::last_line;
-use crate::body::invalid;
+use super::call::{Answer, Call, accepted, ok, to_the_end};
+use super::output::{last_line, of_parts};
+use crate::body::{JSON_LINES, invalid};
 use crate::problem::{Kind, Problem};
 
 /// The most requests that wait for mirrors at a time.
@@ -32,13 +33,13 @@ const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfMirror {
+struct OfMirror {
     name: String,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Wait {
+struct Wait {
     name: String,
     timeout_ms: Option<u64>,
 }
@@ -50,8 +51,34 @@ impl From<MirrorError> for Problem {
     }
 }
 
+pub(super) async fn views(call: Call) -> Answer {
+    ok(&call.query::<OfMirror>()?.views(&call.monitor, &call.config).await?)
+}
+
+pub(super) async fn refused(call: Call) -> Answer {
+    ok(&call.query::<OfMirror>()?.refused(&call.monitor, &call.config).await?)
+}
+
+pub(super) async fn wait(call: Call) -> Answer {
+    let wait: Wait = call.query()?;
+    let lines = wait.begin(call.monitor, &call.config, call.mirror_waits).await?;
+    Ok(of_parts(&call.head, JSON_LINES, lines))
+}
+
+pub(super) async fn copy(call: Call) -> Answer {
+    let of: OfMirror = call.json()?;
+    to_the_end(call.permit, of.copy(call.monitor, call.config, call.operator)).await?;
+    accepted(&json!({}))
+}
+
+pub(super) async fn retire(call: Call) -> Answer {
+    let of: OfMirror = call.json()?;
+    to_the_end(call.permit, of.retire(call.monitor, call.config, call.operator)).await?;
+    accepted(&json!({}))
+}
+
 impl OfMirror {
-    pub(super) async fn views(self, monitor: &Monitor, config: &Config) -> Result<Value, Problem> {
+    async fn views(self, monitor: &Monitor, config: &Config) -> Result<Value, Problem> {
         let Some(sql) = find(monitor, config, &self.name).await?.views() else {
             let detail = format!(
                 "cannot write the views of the mirror `{}`: its sink has none, or this node does not run it; ask a node that does",
@@ -62,7 +89,7 @@ impl OfMirror {
         Ok(json!({ "sql": sql }))
     }
 
-    pub(super) async fn refused(self, monitor: &Monitor, config: &Config) -> Result<Value, Problem> {
+    async fn refused(self, monitor: &Monitor, config: &Config) -> Result<Value, Problem> {
         let mut rows = find(monitor, config, &self.name).await?.refused().await?;
         for row in &mut rows {
             hide_key(row, config);
@@ -70,7 +97,7 @@ impl OfMirror {
         Ok(json!({ "rows": rows }))
     }
 
-    pub(super) async fn copy(self, monitor: Monitor, config: Arc<Config>, operator: Arc<str>) -> Result<(), Problem> {
+    async fn copy(self, monitor: Monitor, config: Arc<Config>, operator: Arc<str>) -> Result<(), Problem> {
         let result = find(&monitor, &config, &self.name).await?.copy().await;
         // An order that fails may have reached some groups.
         tracing::warn!(
@@ -82,7 +109,7 @@ impl OfMirror {
         Ok(result?)
     }
 
-    pub(super) async fn retire(self, monitor: Monitor, config: Arc<Config>, operator: Arc<str>) -> Result<(), Problem> {
+    async fn retire(self, monitor: Monitor, config: Arc<Config>, operator: Arc<str>) -> Result<(), Problem> {
         let result = find(&monitor, &config, &self.name).await?.retire().await;
         tracing::warn!(
             operator = %label(&operator),
@@ -119,7 +146,7 @@ impl Wait {
     ///
     /// One request covers the whole wait. Each of several short ones would also wait for the writes since the one before, and with a slow
     /// sink none might succeed.
-    pub(super) async fn begin(
+    async fn begin(
         self,
         monitor: Monitor,
         config: &Config,

@@ -15,8 +15,10 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use super::backups::Backups;
+use super::call::{Answer, Call, blocking, ok};
 use super::data::{Change, Imported};
 use super::importer::{Importer, Seen};
+use super::output;
 use crate::body::invalid;
 use crate::problem::{Kind, Problem};
 
@@ -25,7 +27,7 @@ const PUT_BACK_ENTITIES_MAX: usize = 1_000_000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfPutBack {
+struct OfPutBack {
     r#type: String,
     id: String,
     backup: String,
@@ -35,7 +37,7 @@ pub(super) struct OfPutBack {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfPoint {
+struct OfPoint {
     r#type: String,
     at: At,
     #[serde(default)]
@@ -46,7 +48,7 @@ pub(super) struct OfPoint {
 
 impl OfPoint {
     /// Reads the ids in a body, each a JSON string. Returns them in their order, or `None` for all.
-    pub(super) fn ids_in(&self, body: &[u8]) -> Result<Option<Vec<EntityId>>, Problem> {
+    fn ids_in(&self, body: &[u8]) -> Result<Option<Vec<EntityId>>, Problem> {
         let ids: Result<Vec<_>, _> =
             serde_json::Deserializer::from_slice(body).into_iter().take(PUT_BACK_ENTITIES_MAX + 1).collect();
         let mut ids = ids.map_err(|error| invalid("the body", error, "write each id as a JSON string"))?;
@@ -63,8 +65,31 @@ impl OfPoint {
     }
 }
 
+pub(super) async fn from_backup(call: Call) -> Answer {
+    let of = call.json()?;
+    let change = Change::of(&call);
+    blocking(move || {
+        let _permit = call.permit;
+        ok(&change.put_back(of)?)
+    })
+    .await?
+}
+
+pub(super) async fn from_archive(call: Call) -> Answer {
+    let of: OfPoint = call.query()?;
+    let ids = of.ids_in(&call.body)?;
+
+    let audit = call.audit.detach();
+    let change = Change { audit: audit.clone(), ..Change::of(&call) };
+    Ok(output::lines(&call.head, call.permit, move |out| {
+        let result = change.put_back_at(of, ids, out);
+        Handle::current().block_on(audit.end(result.as_ref().err().map(|problem| problem.kind)));
+        result
+    }))
+}
+
 impl Change {
-    pub(super) fn put_back(self, OfPutBack { r#type, id, backup, dry_run }: OfPutBack) -> Result<Imported, Problem> {
+    fn put_back(self, OfPutBack { r#type, id, backup, dry_run }: OfPutBack) -> Result<Imported, Problem> {
         let lines = self.lines_of(&r#type)?;
         let folder = Backups::find(self.config.backups.as_deref(), &backup)?;
         let export = || self.monitor.export(lines.clone().with_hidden()).id(id.as_str()).of_backup(&folder);
@@ -88,12 +113,7 @@ impl Change {
 
     /// Writes a line for the point, for each entity that changes or that the point lacks, for the point that undoes the change, and for
     /// each entity that is skipped because it has changed since then.
-    pub(super) fn put_back_at(
-        self,
-        of: OfPoint,
-        ids: Option<Vec<EntityId>>,
-        out: &mut dyn Write,
-    ) -> Result<Value, Problem> {
+    fn put_back_at(self, of: OfPoint, ids: Option<Vec<EntityId>>, out: &mut dyn Write) -> Result<Value, Problem> {
         let runtime = Handle::current();
         let lines = self.lines_of(&of.r#type)?;
         let archive = self.monitor.archive()?;

@@ -11,6 +11,7 @@ use serde::de::value::Error as ValueError;
 use serde::{Deserialize, Serialize};
 
 use super::audit::Audit;
+use super::call::{Answer, Call, accepted, ok, to_the_end};
 use crate::body::invalid;
 use crate::problem::Problem;
 
@@ -25,7 +26,7 @@ const AT_ONCE: usize = 16;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Filter {
+struct Filter {
     r#type: Option<String>,
     id: Option<String>,
     flow: Option<String>,
@@ -40,7 +41,7 @@ pub(super) struct Filter {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct OfRun {
+struct OfRun {
     r#type: String,
     id: String,
     run: String,
@@ -48,7 +49,7 @@ pub(super) struct OfRun {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Cancel {
+struct Cancel {
     runs: Vec<OfRun>,
     #[serde(default)]
     force: bool,
@@ -56,7 +57,7 @@ pub(super) struct Cancel {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Skip {
+struct Skip {
     r#type: String,
     id: String,
     run: String,
@@ -65,13 +66,39 @@ pub(super) struct Skip {
 
 /// The runs that a cancel has reached, and why it has not reached the others.
 #[derive(Default, Serialize)]
-pub(super) struct Cancelled {
+struct Cancelled {
     done: Vec<RunDetails>,
     errors: Vec<String>,
 }
 
+pub(super) async fn flows(call: Call) -> Answer {
+    ok(&call.monitor.flows().await?)
+}
+
+pub(super) async fn outcomes(call: Call) -> Answer {
+    ok(&call.monitor.outcomes().await?)
+}
+
+pub(super) async fn list(call: Call) -> Answer {
+    ok(&call.monitor.runs(&call.query::<Filter>()?.into_query()?).await?)
+}
+
+pub(super) async fn show(call: Call) -> Answer {
+    ok(&call.monitor.run(&call.query::<OfRun>()?.into_name()).await?)
+}
+
+pub(super) async fn cancel_runs(call: Call) -> Answer {
+    let cancel = call.json::<Cancel>()?.run(call.monitor, call.operator, call.audit);
+    accepted(&to_the_end(call.permit, cancel).await?)
+}
+
+pub(super) async fn skip_undo(call: Call) -> Answer {
+    let skip = call.json::<Skip>()?.run(call.monitor, call.operator, call.audit);
+    accepted(&to_the_end(call.permit, skip).await?)
+}
+
 impl Filter {
-    pub(super) fn into_query(self) -> Result<RunQuery, Problem> {
+    fn into_query(self) -> Result<RunQuery, Problem> {
         let wrong = |why: &str| invalid("the query", why, "correct it");
         let mut query = RunQuery::default();
         query.limit = self.limit.unwrap_or(query.limit);
@@ -101,13 +128,13 @@ impl Filter {
 }
 
 impl OfRun {
-    pub(super) fn into_name(self) -> RunName {
+    fn into_name(self) -> RunName {
         RunName::new(self.r#type, self.id, self.run)
     }
 }
 
 impl Cancel {
-    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<Cancelled, Problem> {
+    async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<Cancelled, Problem> {
         let Self { runs, force } = self;
         if !(1..=CANCELLED_RUNS_MAX).contains(&runs.len()) {
             return Err(invalid("the body", format_args!("it needs 1 to {CANCELLED_RUNS_MAX} `runs`"), "correct it"));
@@ -159,7 +186,7 @@ fn note(audit: &Audit, name: &RunName, run: Option<&RunDetails>) {
 }
 
 impl Skip {
-    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<RunDetails, Problem> {
+    async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<RunDetails, Problem> {
         let name = RunName::new(self.r#type, self.id, self.run);
         let skipped = monitor.skip_undo(&name, self.skip).await;
         if matches!(skipped, Ok(_) | Err(MonitorError::Unknown(_))) {

@@ -11,7 +11,7 @@ use serde_json::value::RawValue;
 
 use super::Config;
 use super::audit::Audit;
-use super::call::blocking;
+use super::call::{Answer, Call, accepted, blocking, ok, to_the_end};
 use crate::body::invalid;
 use crate::problem::Problem;
 
@@ -29,20 +29,20 @@ const AT_ONCE: usize = 16;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Filter {
+struct Filter {
     key: Option<String>,
     cause: Option<String>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Keys {
+struct Keys {
     key: Option<String>,
     keys: Option<Vec<String>>,
 }
 
 #[derive(Serialize)]
-pub(super) struct List {
+struct List {
     stuck: Vec<Item>,
     causes: Vec<StuckCause>,
     count: usize,
@@ -61,7 +61,7 @@ struct Item {
 
 /// The work that was retried or discarded, and why the rest was not.
 #[derive(Default, Serialize)]
-pub(super) struct Repaired {
+struct Repaired {
     done: Vec<Item>,
     errors: Vec<String>,
 }
@@ -80,7 +80,9 @@ async fn content_of(
     Ok(blocking(move || shown.content_of(&message)).await.ok().flatten())
 }
 
-pub(super) async fn list(monitor: &Monitor, config: &Config, Filter { key, cause }: Filter) -> Result<List, Problem> {
+pub(super) async fn list(call: Call) -> Answer {
+    let Filter { key, cause } = call.query()?;
+    let Call { monitor, config, .. } = &call;
     let listed = monitor.stuck().await?;
     if let Some(key) = &key {
         listed.get(key)?;
@@ -111,20 +113,35 @@ pub(super) async fn list(monitor: &Monitor, config: &Config, Filter { key, cause
         };
         items.push(item.boxed());
     }
-    Ok(List { stuck: stream::iter(items).buffered(AT_ONCE).collect().await, causes, count, is_cut, errors })
+    ok(&List { stuck: stream::iter(items).buffered(AT_ONCE).collect().await, causes, count, is_cut, errors })
+}
+
+pub(super) async fn retry(call: Call) -> Answer {
+    repair(call, false).await
+}
+
+pub(super) async fn discard(call: Call) -> Answer {
+    repair(call, true).await
+}
+
+async fn repair(call: Call, discards: bool) -> Answer {
+    let keys = call.json()?;
+    let Call { monitor, config, operator, audit, permit, .. } = call;
+    let repair = Repair { monitor, config, operator, audit, discards };
+    accepted(&to_the_end(permit, repair.run(keys)).await?)
 }
 
 /// One operator's request to retry or discard.
-pub(super) struct Repair {
-    pub(super) monitor: Monitor,
-    pub(super) config: Arc<Config>,
-    pub(super) operator: Arc<str>,
-    pub(super) audit: Audit,
-    pub(super) discards: bool,
+struct Repair {
+    monitor: Monitor,
+    config: Arc<Config>,
+    operator: Arc<str>,
+    audit: Audit,
+    discards: bool,
 }
 
 impl Repair {
-    pub(super) async fn run(self, keys: Keys) -> Result<Repaired, Problem> {
+    async fn run(self, keys: Keys) -> Result<Repaired, Problem> {
         let (keys, is_single) = match keys {
             Keys { key: Some(key), keys: None } => (vec![key], true),
             Keys { key: None, keys: Some(keys) } if keys.len() <= REPAIRED_KEYS_MAX => (keys, false),
