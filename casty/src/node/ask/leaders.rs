@@ -12,12 +12,16 @@ use crate::node::core::Core;
 /// The pause after a round in which no further group has answered.
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// The number of tries of work that [takes long](LeaderQuestion::TAKES_LONG).
+const LONG_ROUNDS: u32 = 5;
+
 /// A question that only the leader of a group can answer. It collects the answers itself.
 pub(crate) trait LeaderQuestion: Question {
     /// Why a node that has answered could not do its part.
     type Error: Send;
 
-    /// Whether a leader may work for longer than the wait for leaders. The time of its rounds then does not count.
+    /// Whether a leader may work for longer than the wait for leaders. Such work is repeated a few times if its leader
+    /// is deposed, and never after a lost answer, because it may still be running.
     const TAKES_LONG: bool = false;
 
     /// Prepares the next round, and says who gets the question. It is given the first group without an answer.
@@ -25,7 +29,8 @@ pub(crate) trait LeaderQuestion: Question {
         Recipients::AllNodes
     }
 
-    /// Takes the answer of a node, and adds the groups for which it holds. A node that leads nothing adds none.
+    /// Takes the answer of a node, and adds the groups for which it holds. A node that leads nothing adds none. With
+    /// [`Recipients::AllNodes`], a group may answer again in a later round.
     fn take(&mut self, answer: Self::Answer, answered: &mut Answered) -> Result<(), Self::Error>;
 }
 
@@ -60,8 +65,8 @@ pub(crate) enum Unanswered<E> {
     /// It has at least one group.
     #[error("group {} has no leader; try again when it has one", .0[0])]
     NoLeader(Vec<GroupId>),
-    #[error("{} may lead a group, but {}", label(.0), NoAnswer::EarlierRelease.with_remedy())]
-    EarlierRelease(NodeId),
+    #[error("{} may lead a group, but {}", label(.0), .1.with_remedy())]
+    Silent(NodeId, NoAnswer),
     #[error("{node} has failed: {1}", node = label(.0))]
     Failed(NodeId, E),
 }
@@ -74,7 +79,8 @@ pub(crate) struct Answered {
 
 impl Answered {
     /// Adds a group. An answer about entities has the `end` of the group's buckets, read after the work is done. An
-    /// answer about the group itself, such as its log, has none.
+    /// answer about the group itself, such as its log, has none. Then each child that this node knows has to answer,
+    /// and no other.
     pub(crate) fn add(&mut self, group: GroupId, end: Option<u8>) {
         debug_assert!(end.is_none_or(|end| end > group.first()), "group {group} has no bucket");
         self.ends.insert(group, end);
@@ -147,9 +153,10 @@ pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
             match answer.map(|answer| question.take(answer, &mut answered)) {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => failure = Some(Unanswered::Failed(core.shown_name(node), error)),
-                Err(NoAnswer::EarlierRelease) => failure = Some(Unanswered::EarlierRelease(core.shown_name(node))),
                 // Its groups elect other leaders, or it answers in a later round.
-                Err(NoAnswer::Unreachable | NoAnswer::Lost | NoAnswer::TimedOut(_)) => {}
+                Err(NoAnswer::Unreachable) => {}
+                Err(NoAnswer::Lost | NoAnswer::TimedOut(_)) if !Q::TAKES_LONG => {}
+                Err(why) => failure = Some(Unanswered::Silent(core.shown_name(node), why)),
             }
         }
 
@@ -157,7 +164,7 @@ pub(crate) async fn ask_leaders<Q: LeaderQuestion>(
             waited = Duration::ZERO;
         } else if failure.is_none() {
             sleep(PAUSE).await;
-            waited += if Q::TAKES_LONG { PAUSE } else { begun.elapsed() };
+            waited += if Q::TAKES_LONG { begun.elapsed().min(wait_max / LONG_ROUNDS) } else { begun.elapsed() };
         }
     }
 }
@@ -257,11 +264,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn long_work_is_repeated_if_its_leader_is_deposed() {
+    async fn long_work_is_repeated_a_few_times_if_its_leader_is_deposed() {
         let rig = Rig::new(&["a", "b"]).await;
         let rounds = vec![(None, Ok(())), (None, Ok(())), (Some(BUCKETS), Ok(()))];
         let mut question = Scripted::<true> { rounds: rounds.into_iter(), group: at(0) };
         assert_eq!(ask_leaders(&rig.core, Groups::Family(at(0)), WAIT, &mut question).await, Ok(()));
+
+        question.rounds = vec![(None, Ok(())); LONG_ROUNDS as usize].into_iter();
+        let asked = ask_leaders(&rig.core, Groups::Family(at(0)), WAIT, &mut question).await;
+        assert_eq!(asked, Err(Unanswered::NoLeader(vec![at(0)])));
     }
 
     #[tokio::test(start_paused = true)]

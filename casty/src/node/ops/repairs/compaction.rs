@@ -13,8 +13,8 @@ use tokio::time::timeout;
 
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::node::ask::{
-    Answered, Groups, LeaderQuestion, NoAnswer, Question, ReportedError, Unanswered, answer_later, ask_all_nodes,
-    ask_leaders, check_node,
+    Answered, Groups, LeaderQuestion, Question, ReportedError, Unanswered, answer_later, ask_leaders, ask_node,
+    check_node,
 };
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
@@ -110,8 +110,8 @@ impl Compaction {
             Err(Unanswered::NoLeader(groups)) => groups,
             Err(Unanswered::NoCluster) => return Err(CompactError::NoCluster),
             Err(Unanswered::Failed(node, reason)) => return Err(CompactError::Node { node, reason: reason.0 }),
-            Err(Unanswered::EarlierRelease(node)) => {
-                return Err(CompactError::Node { node, reason: NoAnswer::EarlierRelease.with_remedy() });
+            Err(Unanswered::Silent(node, why)) => {
+                return Err(CompactError::Node { node, reason: why.with_remedy() });
             }
             Err(stopped @ Unanswered::Stopped) => return Err(self.failed(self.core.me(), stopped.to_string())),
         };
@@ -127,12 +127,16 @@ impl Compaction {
     }
 
     async fn purge_everywhere(&self, through: &Indexes) -> Result<(), CompactError> {
-        let question = Purge { compaction: self, through: through.clone(), applied: Indexes::new() };
-        for (node, answer) in ask_all_nodes(&self.core, &question).await {
-            let purged = answer.map_err(|why| self.failed(node, why.with_remedy()))?;
-            purged.map_err(|reason| self.failed(node, reason))?;
-        }
-        Ok(())
+        let question = &Purge { compaction: self, through: through.clone(), applied: Indexes::new() };
+        let purge_on = |node| async move {
+            let purged =
+                ask_node(&self.core, node, question).await.map_err(|why| self.failed(node, why.with_remedy()))?;
+            purged.map_err(|reason| self.failed(node, reason))
+        };
+
+        // A purge can take minutes, so the first failure does not wait for the other nodes.
+        let purges: Vec<_> = self.core.nodes().into_iter().map(|node| purge_on(node).boxed()).collect();
+        try_join_all(purges).await.map(drop)
     }
 
     fn failed(&self, node: NodeKey, reason: String) -> CompactError {
