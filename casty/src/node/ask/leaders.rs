@@ -109,7 +109,10 @@ impl Groups {
 
         let topology = core.topology().filter(|topology| !topology.nodes().is_empty())?;
         let begun = topology.placements().keys().copied().filter(|group| topology.has_begun(*group));
-        Some(begun.filter(|group| matches!(self, Self::All) || group.is_data(topology.families())).collect_tree())
+        // The child of a split takes writes before the meta group has placed it.
+        let announced = core.router().groups().into_iter().map(|known| known.group);
+        let all = begun.chain(announced);
+        Some(all.filter(|group| matches!(self, Self::All) || group.is_data(topology.families())).collect_tree())
     }
 }
 
@@ -176,9 +179,11 @@ mod tests {
 
     use super::*;
     use crate::base::BUCKETS;
+    use crate::entity::Leading;
     use crate::node::links::NodeLinks;
     use crate::node::peers::Capability;
     use crate::node::rig::Rig;
+    use crate::raft::LeaderId;
 
     const WAIT: Duration = Duration::from_secs(10);
 
@@ -200,6 +205,17 @@ mod tests {
         assert_eq!(lacking(&[at(0), at(64)], &[(at(64), Some(BUCKETS))]), [at(0)]);
         assert_eq!(lacking(&[at(0), GroupId(2)], &[(at(0), Some(BUCKETS))]), [GroupId(2)]);
         assert_eq!(lacking(&[at(0), at(64)], &[(at(0), None)]), [at(64)], "a child has a log of its own");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_child_that_has_lost_its_leader_before_its_placement_has_to_answer() {
+        let rig = Rig::new(&["a", "b"]).await;
+        rig.core.router().set_families(2);
+        assert!(!Groups::All.known_to(&rig.core).unwrap().contains(&at(64)));
+
+        let leader = LeaderId { term: 1, node: rig.b() };
+        rig.core.router().learn(&[Leading { group: at(64), leader, epoch: 1, open: false }]);
+        assert!(Groups::All.known_to(&rig.core).unwrap().contains(&at(64)));
     }
 
     /// The end of the group that answers in a round, if one does, and whether the node fails after that.
