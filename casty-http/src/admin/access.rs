@@ -20,7 +20,7 @@ impl Operator {
     }
 }
 
-/// What the caller of a route needs.
+/// The token and role that a route requires.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Needs {
     NoToken,

@@ -1,4 +1,4 @@
-//! What the handlers of all routes share.
+//! The request type and the helpers that all handlers share.
 
 use std::sync::Arc;
 

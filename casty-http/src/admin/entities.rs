@@ -47,7 +47,8 @@ pub(super) async fn list(call: Call) -> Answer {
     let mut ids: Vec<_> = ids.take(limit + 1).try_collect().await.map_err(MonitorError::from)?;
     let has_more = ids.len() > limit;
     ids.truncate(limit);
-    ok(&json!({ "next": ids.last().filter(|_| has_more), "ids": ids }))
+    let next = if has_more { ids.last() } else { None };
+    ok(&json!({ "next": next, "ids": ids }))
 }
 
 pub(super) async fn show(call: Call) -> Answer {

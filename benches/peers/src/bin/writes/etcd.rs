@@ -79,7 +79,8 @@ impl Caller for Connection {
 }
 
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
-    let (ports, url) = (free_ports::<6>(Ipv4Addr::LOCALHOST)?, |port| format!("http://127.0.0.1:{port}"));
+    let ports = free_ports::<6>(Ipv4Addr::LOCALHOST)?;
+    let url = |port| format!("http://127.0.0.1:{port}");
     let (for_clients, for_peers) = ports.split_at(3);
     let mut links = load.links();
     let reached = links.to(&ports).await?;

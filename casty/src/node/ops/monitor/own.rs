@@ -181,7 +181,9 @@ impl OwnFigures {
         let topology = self.core.topology_if_admitted();
         let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
         let has_peers = topology.as_ref().is_some_and(|topology| topology.nodes().len() > 1);
-        let dialled = self.core.links().cluster().filter(|_| has_peers).map(|cluster| cluster.me().addr.clone());
+        let address = self.core.links().cluster().map(|cluster| cluster.me().addr.clone());
+        // Nobody dials a single node, so its certificate need not fit its address.
+        let dialled = if has_peers { address } else { None };
         let mut builds = self.entity_types.builds().by_type();
         let types = if builds.is_empty() { Vec::new() } else { self.entity_types.all_shards() };
         let named_builds = types.into_iter().filter_map(|(tag, name, _)| Some((name, builds.remove(&tag)?)));

@@ -12,7 +12,8 @@ use crate::node::ops::restore::backup::BackupReport;
 
 /// Returns a frame of each variant.
 pub(crate) fn samples() -> Vec<Query> {
-    let (nodes, time) = (BTreeSet::from([NodeKey(1), NodeKey(300)]), Histogram { counts: vec![0, 300] });
+    let nodes = BTreeSet::from([NodeKey(1), NodeKey(300)]);
+    let time = Histogram { counts: vec![0, 300] };
     let details = NodeDetails {
         release: "0.1.1".to_owned(),
         waits_for: Some("why".to_owned()),
