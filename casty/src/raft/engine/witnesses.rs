@@ -4,6 +4,7 @@
 //! leader after a read has begun, no later leader has committed anything before the read. Times only decide which voters are asked.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
@@ -38,19 +39,34 @@ impl Engine {
         let Some(mesh) = self.mesh.upgrade() else { return false };
         let Some(sets) = self.settled_voters(&mesh, leader) else { return false };
         let chosen = self.witnesses.0.lock().clone();
-        if let Some((voters, until)) = chosen.filter(|(_, until)| Instant::now() < *until)
-            && let Ok(Some(_)) = timeout_at(until, self.ask_for_votes(&mesh, leader, &sets, voters)).await
-        {
-            return true;
+        let Some((voters, until)) = chosen.filter(|(_, until)| Instant::now() < *until) else {
+            return self.ask_all_voters(&mesh, leader, &sets).await;
+        };
+
+        let mut of_chosen = pin!(self.ask_for_votes(&mesh, leader, &sets, voters));
+        if let Ok(answer) = timeout_at(until, &mut of_chosen).await {
+            return answer.is_some() || self.ask_all_voters(&mesh, leader, &sets).await;
         }
+
+        // A chosen voter may be silent. But usually its answer is on the way, and arrives before those to a new question.
+        tokio::select! {
+            biased;
+            Some(_) = of_chosen => true,
+            is_confirmed = self.ask_all_voters(&mesh, leader, &sets) => is_confirmed,
+        }
+    }
+
+    /// Asks all voters whether they follow `leader`, and chooses the fastest ones for the next reads.
+    async fn ask_all_voters(&self, mesh: &Mesh, leader: LeaderId, sets: &[BTreeSet<NodeKey>]) -> bool {
         let all: BTreeSet<NodeKey> = sets.iter().flatten().copied().collect();
         let others: Vec<_> = all.into_iter().filter(|node| *node != self.me && mesh.is_up(*node)).collect();
         if !others.iter().all(|node| mesh.links().knows_following(*node)) {
             // The older node may be the only one that answers.
             return false;
         }
+
         let until = Instant::now() + self.heartbeat;
-        let fastest = self.ask_for_votes(&mesh, leader, &sets, others).await;
+        let fastest = self.ask_for_votes(mesh, leader, sets, others).await;
         let is_confirmed = fastest.is_some();
         *self.witnesses.0.lock() = fastest.map(|voters| (voters, until));
         is_confirmed
