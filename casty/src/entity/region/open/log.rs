@@ -198,6 +198,11 @@ impl Log {
         self.committed == self.begun
     }
 
+    /// Returns the number of the last batch that was proposed.
+    pub(super) fn proposed(&self) -> u64 {
+        self.begun - self.batches.len() as u64
+    }
+
     /// Returns the number of the last committed batch.
     pub(super) fn committed(&self) -> u64 {
         self.committed

@@ -171,16 +171,26 @@ impl OpenRegion {
                 let mut completions = self.log.commit(batch);
                 completions.drain(..).for_each(|completion| self.complete(now, completion, ready));
                 self.log.reuse(completions);
-                self.reads.committed(self.log.committed());
+                for read in self.reads.committed(self.log.committed()) {
+                    self.complete(now, read, ready);
+                }
                 self.notes.committed(self.log.committed(), &mut ready.answers);
             }
-            Input::Saved(key, Ok(())) => self.external.saved(key).into_iter().for_each(|it| self.reads.push(it, 0, 0)),
+            Input::Saved(key, Ok(())) => {
+                for saved in self.external.saved(key) {
+                    self.reads.push(saved, 0, self.log.proposed());
+                }
+            }
             Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
             Input::Scanned(id, outcome) => {
                 self.scans.end(id);
                 self.confirm(id, outcome, 0);
             }
-            Input::Confirmed(leads) => self.reads.ended(leads).into_iter().for_each(|it| self.complete(now, it, ready)),
+            Input::Confirmed(leads) => {
+                for read in self.reads.ended(leads, self.log.committed()) {
+                    self.complete(now, read, ready);
+                }
+            }
             Input::PeerLost(peer) => self.sessions.peer_lost(peer),
             Input::Dropped(messages) => messages.iter().for_each(|message| self.sessions.dropped(message)),
             Input::Expire(origin) => self.sessions.expire(origin),
@@ -215,7 +225,9 @@ impl OpenRegion {
             stored.prune(|session| self.sessions.floor(session), |origin| self.sessions.is_expired(origin));
             match stored.next(key) {
                 Some(Step::Save(save)) => ready.saves.push(save),
-                Some(Step::Saved(reads)) => reads.into_iter().for_each(|read| self.reads.push(read, 0, 0)),
+                Some(Step::Saved(reads)) => {
+                    reads.into_iter().for_each(|read| self.reads.push(read, 0, self.log.proposed()))
+                }
                 Some(Step::Failed(why)) => self.stop_unsaved(now, key, &why, ready),
                 None => {}
             }
@@ -417,11 +429,11 @@ impl OpenRegion {
         self.sessions.finish(id, outcome, &mut ready.answers);
     }
 
-    /// Answers a request without a cell after the commit of a batch, and a read index.
+    /// Answers a request without a cell when a batch is committed and the leadership is confirmed.
     fn confirm(&mut self, id: RequestId, outcome: Outcome, batch: u64) {
         self.sessions.place(id, Place::Completion);
         let answer = Some(Answer { id, outcome, sent_in: None });
-        self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, batch, self.log.committed());
+        self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, batch, self.log.proposed());
     }
 
     /// Lists a scan for the task, unless its caller has given up, or its type has not reached this node yet.

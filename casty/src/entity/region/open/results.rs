@@ -96,7 +96,7 @@ impl Results<'_> {
             Some(write) => self.push_write(write, floor, is_external, completion)?,
             // The handler may have seen changes that are not safe yet. So a read waits for their save or their commit.
             None if is_external => self.external.push(None, completion)?,
-            None => self.reads.push(completion, self.cell.last_batch(), self.log.committed()),
+            None => self.reads.push(completion, self.cell.last_batch(), self.log.proposed()),
         }
         Ok(early_answer)
     }

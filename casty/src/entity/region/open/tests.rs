@@ -200,17 +200,51 @@ fn an_early_answer_is_repeated_if_the_session_was_opened_again() {
 }
 
 #[test]
-fn a_read_waits_for_the_writes_that_it_saw_and_then_for_a_read_index_that_succeeds() {
-    let mut test = Test::running(Kind::Plain);
-    test.request();
-    test.handled(0, Some(1));
-    test.handled(1, None);
-    assert_eq!(test.ready.confirm, None);
-    assert_eq!(test.commit(), ["0"]);
-    assert_eq!(test.ready.confirm, Some(LEADER));
+fn a_read_waits_for_the_writes_that_it_saw_and_for_a_read_index_that_succeeds() {
+    let read_during_a_commit = || {
+        let mut test = Test::running(Kind::Plain);
+        test.request();
+        test.handled(0, Some(1));
+        test.handled(1, None);
+        assert_eq!(test.ready.confirm, Some(LEADER));
+        test
+    };
+
+    let mut test = read_during_a_commit();
+    assert_eq!(test.commit(), ["0"], "the batch was proposed before the read, so it confirms nothing");
     assert_eq!(test.confirm(false), NOTHING);
     assert_eq!(test.ready.confirm, Some(LEADER));
     assert_eq!(test.confirm(true), ["1"]);
+
+    let mut test = read_during_a_commit();
+    assert_eq!(test.confirm(true), NOTHING, "the read shows a write that is not committed");
+    assert_eq!(test.commit(), ["0", "1"]);
+}
+
+#[test]
+fn a_read_that_saw_a_batch_before_its_proposal_needs_no_read_index() {
+    let mut test = Test::running(Kind::Plain);
+    test.request();
+    test.request();
+    test.handled(0, Some(1));
+    test.handled(1, Some(2));
+    test.handled(2, None);
+    assert_eq!((test.ready.confirm, test.commit(), test.ready.confirm), (None, vec!["0".to_owned()], None));
+    assert_eq!(test.commit(), ["1", "2"]);
+}
+
+#[test]
+fn a_later_batch_confirms_a_read_but_its_read_index_confirms_no_later_read() {
+    let mut test = Test::running(Kind::Plain);
+    test.request();
+    test.request();
+    test.handled(0, None);
+    test.handled(1, Some(1));
+    assert_eq!(test.commit(), ["1", "0"]);
+
+    test.handled(2, None);
+    assert_eq!((test.ready.confirm, test.confirm(true)), (None, Vec::new()));
+    assert_eq!(test.confirm(true), ["2"]);
 }
 
 #[test]
@@ -242,16 +276,18 @@ fn a_read_never_shares_a_read_index_that_already_runs() {
 }
 
 #[test]
-fn sends_keep_the_order_of_their_handlers_and_safe_ones_leave_when_the_region_closes() {
+fn sends_keep_the_order_of_their_handlers_and_unsafe_ones_do_not_leave_when_the_region_closes() {
     let mut test = Test::running(Kind::Plain);
+    test.request();
     test.request();
     test.handled(0, None);
     test.handled(1, Some(1));
-    assert_eq!((test.commit(), test.sent()), (vec!["1".to_owned()], vec![]));
+    test.handled(2, None);
+    assert_eq!((test.commit(), test.sent()), (vec!["1".to_owned(), "0".to_owned()], vec![1, 2]));
     let Test { core, mut ready, cells, .. } = test;
     core.close(&mut ready);
-    assert_eq!(ready.sends.iter().map(|(sends, _)| sends.number).collect::<Vec<_>>(), [2]);
-    assert_eq!(cells.lock()[&1].calls.lock().join(" "), "0 1 stop");
+    assert!(ready.sends.is_empty());
+    assert_eq!(cells.lock()[&1].calls.lock().join(" "), "0 1 2 stop");
 }
 
 #[test]
@@ -445,7 +481,7 @@ fn a_guarded_request_and_its_repetition_wait_for_a_majority_although_the_type_an
         [test.report(1, guarded(0, Some(write))), test.report(1, guarded(1, None)), test.confirm(true)].concat(),
         [""; 0]
     );
-    assert_eq!((test.commit(), test.confirm(true)), (vec!["0".to_owned()], vec!["1".to_owned()]));
+    assert_eq!(test.commit(), ["0", "1"]);
     assert_eq!(test.core.close(&mut test.ready).1, 1, "the next epoch continues the numbers");
 }
 
