@@ -162,6 +162,10 @@ impl Links for NodeLinks {
     fn knows_following(&self, peer: NodeKey) -> bool {
         self.supports(peer, Capability::Following)
     }
+
+    fn knows_chunk_windows(&self, peer: NodeKey) -> bool {
+        self.supports(peer, Capability::ChunkWindows)
+    }
 }
 
 impl FrameTransport for NodeLinks {

@@ -56,6 +56,8 @@ pub(crate) enum Capability {
     Mirrors,
     /// The question of a monitor about the notices of a node.
     Notices,
+    /// Several chunks of a snapshot at a time.
+    ChunkWindows,
 }
 
 impl Capability {
@@ -68,7 +70,7 @@ impl Capability {
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
-            Notices => 4,
+            Notices | ChunkWindows => 4,
         }
     }
 }

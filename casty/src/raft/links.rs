@@ -34,4 +34,9 @@ pub trait Links: Send + Sync + 'static {
     fn knows_following(&self, _peer: NodeKey) -> bool {
         false
     }
+
+    /// Returns whether a connected peer takes several chunks of a snapshot at a time. Release 0.1.3 may mix up their order.
+    fn knows_chunk_windows(&self, _peer: NodeKey) -> bool {
+        false
+    }
 }

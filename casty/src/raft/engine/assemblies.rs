@@ -22,7 +22,27 @@ use crate::storage::{RowBatch, StagedRows};
 
 /// The snapshots that are being received, at most one for each open group.
 #[derive(Default)]
-pub(super) struct Assemblies(Mutex<StableMap<GroupId, Arc<Slot>>>);
+pub(super) struct Assemblies {
+    slots: Mutex<StableMap<GroupId, Arc<Slot>>>,
+    /// The end of the last turn of each group.
+    turns: Mutex<StableMap<GroupId, oneshot::Receiver<()>>>,
+}
+
+/// The place of a chunk in the order of arrival. Each chunk has its own task, and tasks may overtake each other.
+pub(super) struct Turn {
+    previous: Option<oneshot::Receiver<()>>,
+    /// Dropping it lets the next chunk continue.
+    _end: oneshot::Sender<()>,
+}
+
+impl Turn {
+    /// Waits until the chunk before this one is processed or refused.
+    pub(super) async fn wait(&mut self) {
+        if let Some(previous) = self.previous.take() {
+            let _ = previous.await;
+        }
+    }
+}
 
 /// The snapshot that is being received for a group. Its chunks are processed one at a time.
 struct Slot {
@@ -51,11 +71,18 @@ struct Assembly {
 impl Assemblies {
     /// Discards the partly received snapshot of a group.
     pub(super) fn remove(&self, group: GroupId) {
-        self.0.lock().remove(&group);
+        self.slots.lock().remove(&group);
+        self.turns.lock().remove(&group);
+    }
+
+    /// Returns the turn of a chunk that has just arrived.
+    pub(super) fn next_turn(&self, group: GroupId) -> Turn {
+        let (end, ended) = oneshot::channel();
+        Turn { previous: self.turns.lock().insert(group, ended), _end: end }
     }
 
     fn slot(self: &Arc<Self>, group: GroupId) -> Arc<Slot> {
-        let mut slots = self.0.lock();
+        let mut slots = self.slots.lock();
         if let Some(slot) = slots.get(&group) {
             *slot.progress.lock() = Instant::now();
             return slot.clone();
@@ -73,7 +100,7 @@ async fn expire(assemblies: Weak<Assemblies>, group: GroupId, slot: Weak<Slot>) 
         sleep(RESUME_MAX).await;
         let Some((assemblies, slot)) = assemblies.upgrade().zip(slot.upgrade()) else { return };
         if slot.progress.lock().elapsed() >= RESUME_MAX {
-            let mut slots = assemblies.0.lock();
+            let mut slots = assemblies.slots.lock();
             if slots.get(&group).is_some_and(|open| Arc::ptr_eq(open, &slot)) {
                 slots.remove(&group);
             }
@@ -108,9 +135,10 @@ impl Mesh {
         }
         let fits = |open: &&mut Assembly| open.from == from && open.transfer == chunk.transfer;
         let Some(assembly) = open.as_mut().filter(fits) else { return Some(Response::MustRestart) };
-        if chunk.number.checked_add(1) == Some(assembly.next) {
+        if chunk.number < assembly.next {
             // The leader sends this chunk again because our response was lost.
-            return Some(assembly.installed.clone().map_or(Response::Taken, Response::Installed));
+            let installed = assembly.installed.clone().filter(|_| matches!(chunk.part, Part::End { .. }));
+            return Some(installed.map_or(Response::Taken, Response::Installed));
         }
         if chunk.number != assembly.next {
             return Some(Response::MustRestart);

@@ -18,6 +18,7 @@ use super::log::Unflushed;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
+use super::window::ExtraChunks;
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
 use crate::raft::{Links, RaftSettings, Retention};
@@ -43,6 +44,7 @@ pub(in crate::raft) struct Mesh {
     pub(super) requests: Arc<Semaphore>,
     pub(in crate::raft) retention: Arc<Retention>,
     pub(super) unflushed: Unflushed,
+    pub(super) extra_chunks: ExtraChunks,
     runtime: OnceLock<Handle>,
 }
 
@@ -112,6 +114,7 @@ impl Mesh {
         Arc::new(Self {
             me,
             links,
+            extra_chunks: ExtraChunks::new(&settings, budget),
             settings,
             groups: RwLock::default(),
             peers: RwLock::default(),

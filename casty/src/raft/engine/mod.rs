@@ -31,6 +31,7 @@ mod take_over;
 mod transfers;
 mod trim;
 mod types;
+mod window;
 mod wire;
 mod witnesses;
 

@@ -9,6 +9,7 @@ use openraft::raft::VoteRequest;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use super::assemblies::Turn;
 use super::mesh::{Mesh, OpenGroup};
 use super::peer::{IN_FLIGHT_MAX, SERVED_MAX, Served};
 use super::quiet::aloud;
@@ -177,9 +178,10 @@ impl Mesh {
             self.send(from, group, Frame::Answer { id, response: Response::Refused });
             return;
         };
+        let turn = matches!(request, Request::Chunk(_)).then(|| self.assemblies.next_turn(group));
         let mesh = self.clone();
         spawn_boxed_on(runtime, async move {
-            let response = open_group.core.unless_closed(mesh.respond(from, group, &open_group, request)).await;
+            let response = open_group.core.unless_closed(mesh.respond(from, group, &open_group, request, turn)).await;
             let response = response.flatten().unwrap_or(Response::Refused);
             mesh.send(from, group, Frame::Answer { id, response });
             drop(permit);
@@ -192,6 +194,7 @@ impl Mesh {
         group: GroupId,
         open_group: &OpenGroup,
         request: Request,
+        mut turn: Option<Turn>,
     ) -> Option<Response> {
         let raft = &open_group.core.raft;
         match request {
@@ -213,7 +216,10 @@ impl Mesh {
             // The leader sends the chunk again later, because it gets no reply in time.
             Request::Chunk(_) if !open_group.gets_space_within(INSTALL_WAIT).await => None,
             Request::Chunk(chunk) if !open_group.admits_snapshot(&chunk) => None,
-            Request::Chunk(chunk) => aloud(self.assemble(from, group, open_group, chunk)).await,
+            Request::Chunk(chunk) => {
+                turn.as_mut()?.wait().await;
+                aloud(self.assemble(from, group, open_group, chunk)).await
+            }
             Request::Snapshot => open_group.purge_first_entry().await.map(|()| Response::Done),
             Request::PrepareSplit { index } => aloud(open_group.prepare_split(index)).await.map(|()| Response::Done),
             Request::Follows { .. } => None,

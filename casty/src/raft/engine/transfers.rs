@@ -1,5 +1,5 @@
-//! Sends snapshots from a leader to its followers. A snapshot is sent in chunks, and each chunk is sent after the
-//! follower has confirmed the previous one.
+//! Sends snapshots from a leader to its followers. A snapshot is sent in chunks, of which a [window](super::window) is
+//! under way at a time.
 
 use std::collections::VecDeque;
 use std::io;
@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -16,6 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::mesh::Mesh;
 use super::replica::{Replica, StateSnapshot};
 use super::types::{EngineVote, LogId, SnapshotMeta, TypeConfig};
+use super::window::Window;
 use super::wire::{Chunk, Part, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, line, spawn_boxed};
 use crate::storage::RowReader;
@@ -66,6 +69,15 @@ struct Source {
     head_bytes: u64,
     rows_read: u64,
     ended: bool,
+}
+
+/// The answer to a chunk.
+struct Answered {
+    number: u64,
+    bytes: usize,
+    is_last: bool,
+    took: Duration,
+    answer: Result<Response, &'static str>,
 }
 
 /// Why a transfer failed.
@@ -168,14 +180,20 @@ impl Source {
         Self { chunk_bytes, head, rows, number: 0, parts: VecDeque::new(), head_bytes, rows_read: 0, ended: false }
     }
 
-    /// Reads ahead, so that the next part is ready when the follower confirms the previous one.
-    fn fill(&mut self) -> io::Result<()> {
-        const AHEAD: usize = 2;
-        while self.parts.len() < AHEAD && !self.ended {
+    /// Reads until there are this many unconfirmed parts.
+    fn fill(&mut self, parts: usize) -> io::Result<()> {
+        while self.parts.len() < parts && !self.ended {
             let part = self.read_part()?;
             self.parts.push_back(part);
         }
         Ok(())
+    }
+
+    /// Returns the next part after the `sent` unconfirmed ones and its number, if it is read and the window has room.
+    fn next_part(&self, sent: usize, window: &Window) -> Option<(u64, Part)> {
+        let part = self.parts.get(sent)?;
+        let bytes = self.parts.iter().take(sent).map(Part::bytes).sum();
+        window.has_room(sent, bytes).then(|| (self.number + sent as u64, part.clone()))
     }
 
     fn read_part(&mut self) -> io::Result<Part> {
@@ -200,17 +218,10 @@ impl Source {
 }
 
 impl Transfer {
-    /// Returns the first unconfirmed part and its number.
-    async fn part(self: &Arc<Self>, replica: &Replica) -> Result<(u64, Part), TransferError> {
-        self.read_ahead(replica).await?;
-        let source = self.source.lock();
-        let part = source.parts.front().cloned().ok_or(TransferError::MustRestart)?;
-        Ok((source.number, part))
-    }
-
-    async fn read_ahead(self: &Arc<Self>, replica: &Replica) -> Result<(), TransferError> {
+    /// Reads until there are this many unconfirmed parts.
+    async fn read_ahead(self: &Arc<Self>, replica: &Replica, parts: usize) -> Result<(), TransferError> {
         let transfer = self.clone();
-        replica.run(move || Ok(transfer.source.lock().fill()?)).await.map_err(|why| {
+        replica.run(move || Ok(transfer.source.lock().fill(parts)?)).await.map_err(|why| {
             tracing::error!(why = %line(&why), "cannot read the state of a group; a follower does not catch up");
             TransferError::MustRestart
         })
@@ -256,23 +267,44 @@ impl Mesh {
         transfer: &Arc<Transfer>,
         replica: &Replica,
     ) -> Result<SnapshotResponse<TypeConfig>, TransferError> {
-        let mut damaged = 0;
-        loop {
-            let (number, part) = transfer.part(replica).await?;
-            let last = matches!(part, Part::End { .. });
+        let send = async |number, part: Part| {
+            let bytes = part.bytes();
+            let is_last = matches!(part, Part::End { .. });
             let chunk = Chunk::new(transfer.id, vote, transfer.meta.clone(), number, part);
-            let timeout = if last { INSTALL_WAIT } else { CHUNK_WAIT };
-            let ask = self.ask(to, group, Request::Chunk(chunk), timeout);
-            let (answer, read) = tokio::join!(ask, transfer.read_ahead(replica));
+            let began = Instant::now();
+            let timeout = if is_last { INSTALL_WAIT } else { CHUNK_WAIT };
+            let answer = self.ask(to, group, Request::Chunk(chunk), timeout).await;
+            Answered { number, bytes, is_last, took: began.elapsed(), answer }
+        };
+        let room = self.links().knows_chunk_windows(to).then(|| self.extra_chunks.clone());
+        let mut window = Window::new(room, &self.settings);
+        let mut under_way = FuturesOrdered::new();
+        let mut damaged = 0;
+        transfer.read_ahead(replica, 1).await?;
+
+        loop {
+            while let Some((number, part)) = transfer.source.lock().next_part(under_way.len(), &window) {
+                under_way.push_back(send(number, part));
+            }
+
+            // An answer frees one place in the window, and may add another. Their parts are read meanwhile.
+            let read = transfer.read_ahead(replica, under_way.len() + 2);
+            let (answered, read) = tokio::join!(under_way.next(), read);
+            let Answered { number, bytes, is_last, took, answer } = answered.ok_or(TransferError::MustRestart)?;
             match answer.map_err(TransferError::Interrupted)? {
-                Response::Taken if !last => {
+                Response::Taken if !is_last => {
                     transfer.source.lock().confirm(number);
                     *transfer.progress.lock() = Instant::now();
                     replica.transfers.confirmed.fetch_add(1, Ordering::Relaxed);
+                    window.confirmed(bytes, took);
                     damaged = 0;
                 }
                 Response::Installed(response) => return Ok(response),
-                Response::Damaged if damaged < DAMAGED_MAX => damaged += 1,
+                Response::Damaged if damaged < DAMAGED_MAX => {
+                    // The follower refuses the chunks behind a damaged one, so they are sent again too.
+                    under_way = FuturesOrdered::new();
+                    damaged += 1;
+                }
                 Response::Damaged => return Err(TransferError::Interrupted("chunks of a snapshot arrive damaged")),
                 _ => return Err(TransferError::MustRestart),
             }

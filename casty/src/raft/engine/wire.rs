@@ -121,6 +121,16 @@ pub(super) enum Part {
     End { head_bytes: u64, rows: u64 },
 }
 
+impl Part {
+    /// Returns the size of its data.
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Head(bytes) | Self::Rows(bytes) => bytes.len(),
+            Self::End { .. } => 0,
+        }
+    }
+}
+
 impl Chunk {
     pub(super) fn new(transfer: u64, vote: EngineVote, meta: SnapshotMeta, number: u64, part: Part) -> Self {
         let mut chunk = Self { transfer, vote, meta, number, checksum: 0, part };

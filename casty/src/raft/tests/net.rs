@@ -23,7 +23,7 @@ struct Inner {
     cut: HashSet<(NodeKey, NodeKey)>,
     /// The nodes that have lost their state for good.
     lost: HashSet<NodeKey>,
-    /// The nodes that cannot say which leader they follow.
+    /// The nodes that cannot say which leader they follow, and take one chunk at a time.
     older: HashSet<NodeKey>,
     /// How many frames were sent.
     frames: u64,
@@ -163,6 +163,10 @@ impl Links for NodeLinks {
     }
 
     fn knows_following(&self, peer: NodeKey) -> bool {
+        !self.net.inner.lock().older.contains(&peer)
+    }
+
+    fn knows_chunk_windows(&self, peer: NodeKey) -> bool {
         !self.net.inner.lock().older.contains(&peer)
     }
 

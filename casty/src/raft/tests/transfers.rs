@@ -120,20 +120,42 @@ const MEMORY: [&dyn Stores; 3] = [&MemoryStores, &MemoryStores, &MemoryStores];
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_transfer_is_resumed() {
+    // A break loses what is under way. That is one chunk for an older node, and up to six when six have been sent.
+    for (is_older, lost) in [(true, 1), (false, 6)] {
+        let cluster = Cluster::start(MEMORY, compacting()).await;
+        if is_older {
+            cluster.net.make_older(key(2));
+        }
+        cluster.fill().await;
+        let mut sent = cluster.net.chunks();
+        let breaks = 3;
+        for chunk in (1..=breaks).map(|nth| nth * chunks() / 4) {
+            cluster.net.break_at(chunk);
+            cluster.rejoin();
+            drop(soon("chunks are sent", sent.wait_for(|sent| *sent >= chunk)).await.unwrap());
+            cluster.isolate();
+        }
+        cluster.rejoin();
+        cluster.caught_up().await;
+        let sent = *sent.borrow();
+        assert!(sent >= chunks() && sent < chunks() + breaks * lost + u32::from(is_older), "{sent} for {}", chunks());
+        cluster.shutdown().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_chunks_behind_a_damaged_one_are_sent_again_and_the_earlier_ones_are_not() {
     let cluster = Cluster::start(MEMORY, compacting()).await;
     cluster.fill().await;
     let mut sent = cluster.net.chunks();
-    let breaks = 3;
-    for chunk in (1..=breaks).map(|nth| nth * chunks() / 4) {
-        cluster.net.break_at(chunk);
-        cluster.rejoin();
-        drop(soon("chunks are sent", sent.wait_for(|sent| *sent >= chunk)).await.unwrap());
-        cluster.isolate();
-    }
     cluster.rejoin();
+    drop(soon("chunks are sent", sent.wait_for(|sent| *sent >= chunks() / 2)).await.unwrap());
+    let intact = *sent.borrow();
+    cluster.net.damage(key(cluster.leader), key(2), 1);
     cluster.caught_up().await;
-    let sent = *sent.borrow();
-    assert!(sent >= chunks() && sent <= chunks() + breaks, "{sent} chunks for {}", chunks());
+
+    let repeated = *sent.borrow() - chunks();
+    assert!((2..=chunks() - intact).contains(&repeated), "{repeated} chunks are repeated after {intact} intact ones");
     cluster.shutdown().await;
 }
 
@@ -152,6 +174,8 @@ async fn a_damaged_chunk_is_refused_and_sent_again() {
 #[tokio::test(start_paused = true)]
 async fn a_log_keeps_the_entries_that_a_follower_needs_after_its_snapshot() {
     let cluster = Cluster::start(MEMORY, compacting()).await;
+    // The interruption then loses exactly one chunk.
+    cluster.net.make_older(key(2));
     cluster.fill().await;
     cluster.interrupt().await;
     let sent = cluster.net.chunks();

@@ -66,6 +66,8 @@ fn a_node_leaves_although_its_state_takes_longer_to_copy_than_it_waits_for_progr
     const PATIENCE: Duration = Duration::from_millis(600);
     let mut sim = Sim::new(4).lasting(Duration::ZERO);
     sim.leave_patience = PATIENCE;
+    // One row then fills the window of a transfer, so each takes a round trip.
+    sim.raft.snapshot_chunk_bytes = 24;
     sim.run(0..1, |run| {
         run.finally("the node leaves", |client| async move {
             let parts = client.node().entities::<Part>("part").start().await.map_err(|error| error.to_string())?;
