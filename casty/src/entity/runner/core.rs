@@ -23,7 +23,7 @@ use crate::ledger::{Kind, Number, RunRow, Space, StoredMessage};
 const REMINDER_SHARE: usize = 4;
 
 /// The posts of one group may take `1 / POST_SHARE` of the window of each group.
-const POST_SHARE: usize = 8;
+const POST_SHARE: usize = 4;
 
 /// In a cluster with more groups, each takes an equal part, but at least `1 / POST_SHARE_MAX`.
 const POST_SHARE_MAX: usize = 32;

@@ -22,8 +22,14 @@ use crate::ledger::{
     Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
 };
 
-/// The most posts of a group that are under way to one entity.
-const FLIGHT_POSTS_MAX: usize = 32;
+/// The most posts of a group that are under way to one entity. Each usually waits for two commits.
+const FLIGHT_POSTS_MAX: usize = 224;
+
+/// The same for an entity that has not answered quickly. Its asks have to wait behind these posts.
+const SLOW_FLIGHT_POSTS_MAX: usize = 32;
+
+/// A flight is quick if it is answered within this many milliseconds.
+const QUICK_FLIGHT_MS: u64 = 250;
 
 /// A flight takes no more posts when it has this many bytes.
 const FLIGHT_BYTES: usize = 1 << 20;
@@ -109,6 +115,8 @@ enum Phase {
     /// The flight has `places` in its lane until all of it is answered.
     Flying {
         places: usize,
+        /// The [uptime](Turn::uptime) at which it has left.
+        since: u64,
         unanswered: usize,
         setbacks: BTreeMap<Number, Setback>,
     },
@@ -118,6 +126,8 @@ enum Phase {
 struct Turns {
     waiting: VecDeque<QueueId>,
     under_way: usize,
+    /// How many may be under way. Quick flights raise it, and slow ones lower it.
+    limit: usize,
     /// Whether the target waits in its lane.
     is_listed: bool,
     /// The lane of the target. After a split, it changes when no post is under way.
@@ -126,7 +136,13 @@ struct Turns {
 
 impl Default for Turns {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), under_way: 0, is_listed: false, lane: GroupId::META }
+        Self {
+            waiting: VecDeque::new(),
+            under_way: 0,
+            limit: SLOW_FLIGHT_POSTS_MAX,
+            is_listed: false,
+            lane: GroupId::META,
+        }
     }
 }
 
@@ -407,7 +423,10 @@ impl Posts {
     /// Ends a flight. Only its first setback counts as a failure, because the later posts were refused for it.
     fn land(&mut self, id: QueueId, turn: &mut Turn<'_>) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
-        let Phase::Flying { places, setbacks, .. } = std::mem::replace(&mut queue.phase, Phase::Ready) else { return };
+        let Phase::Flying { places, since, setbacks, .. } = std::mem::replace(&mut queue.phase, Phase::Ready) else {
+            return;
+        };
+        let is_quick = setbacks.is_empty() && turn.uptime <= since + QUICK_FLIGHT_MS;
         for (place, (number, setback)) in setbacks.into_iter().enumerate() {
             let Some(post) = self.posts.get_mut(&number) else { continue };
             let unmarked = post.unmarked.take();
@@ -449,6 +468,8 @@ impl Posts {
         let target = queue.target.clone();
         let turns = self.targets.entry(target.clone()).or_default();
         turns.under_way -= places;
+        let limit = if is_quick { turns.limit + places } else { turns.limit.saturating_sub(places) };
+        turns.limit = limit.clamp(SLOW_FLIGHT_POSTS_MAX, FLIGHT_POSTS_MAX);
         if let Some(lane) = self.lanes.get_mut(&turns.lane) {
             lane.places.give_back(target.entity_type, places);
         }
@@ -533,8 +554,12 @@ impl Posts {
                 let turns = self.targets.entry(target.clone()).or_default();
                 turns.is_listed = false;
                 // A type alone gets half of the lane, and leaves half of that for the first post to each target.
-                let shared = (self.lane_max / 4).saturating_sub(lane.places.of(target.entity_type));
-                let shared = shared.min(lane.places.room(target.entity_type)).min(FLIGHT_POSTS_MAX - turns.under_way);
+                // A quick target soon gives its places back, so it leaves only an eighth.
+                let is_quick = turns.limit > SLOW_FLIGHT_POSTS_MAX;
+                let of_type = if is_quick { self.lane_max * 7 / 16 } else { self.lane_max / 4 };
+                let shared = of_type.saturating_sub(lane.places.of(target.entity_type));
+                let of_target = turns.limit.saturating_sub(turns.under_way);
+                let shared = shared.min(lane.places.room(target.entity_type)).min(of_target);
                 let room = shared.max(usize::from(turns.under_way == 0));
                 // Without room, the target is listed again when one of its flights ends.
                 if room > 0
@@ -631,7 +656,7 @@ impl Posts {
             self.awaited.insert(number, id);
             unanswered += 1;
         }
-        queue.phase = Phase::Flying { places: flight.len(), unanswered, setbacks: BTreeMap::new() };
+        queue.phase = Phase::Flying { places: flight.len(), since: turn.uptime, unanswered, setbacks: BTreeMap::new() };
         if unanswered == 0 {
             // All posts of the flight were discarded, so no answer will end it.
             self.land(id, turn);

@@ -274,7 +274,7 @@ fn the_posts_to_a_type_do_not_wait_for_those_to_a_slow_one() {
     }
     test.post("quick", "a");
     let types: Vec<_> = test.requests.iter().map(|it| it.to.as_ref().unwrap().entity_type).collect();
-    assert_eq!(types, ["slow", "slow", "slow", "slow", "quick"].map(tag));
+    assert_eq!(types, [&[tag("slow"); WINDOW / 8][..], &[tag("quick")]].concat());
 }
 
 #[test]
