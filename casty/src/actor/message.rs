@@ -131,9 +131,15 @@ impl<T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static> WireRep
 impl StoredMessage {
     /// Encodes a message for a reminder, a post or a flow.
     pub(crate) fn of<M: WireMessage>(message: M) -> Result<Self, Refusal> {
+        let stored = Self::of_ref(&message);
+        stack::discard(message);
+        stored
+    }
+
+    /// Does the same, and leaves the message to the caller.
+    pub(crate) fn of_ref<M: WireMessage>(message: &M) -> Result<Self, Refusal> {
         let mut body = buffer();
         let encoded = message.encode(&mut body);
-        stack::discard(message);
         Self::checked(M::NAME, M::VERSION, M::shape, encoded.map(|()| body))
     }
 }

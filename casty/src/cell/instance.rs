@@ -68,6 +68,8 @@ pub(super) trait AnyInstance: Send {
     fn next_guarded(&mut self) -> Option<Guarded>;
     /// Decodes a message, and puts it before all fetched ones.
     fn push(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Undelivered>;
+    /// Puts a request with a guard before all fetched ones.
+    fn push_guarded(&mut self, guarded: Guarded);
     /// Returns the entities that wait for the next fetched message, if there is one and it has no guard.
     fn peek(&self) -> Option<Callers>;
     /// Closes the mailbox. Returns the requests that will not be handled.
@@ -175,6 +177,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     fn push(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Undelivered> {
         self.batch.push(Item { request, lineage, content: Content::Message(self.inbox.decode(tag, body)?) });
         Ok(())
+    }
+
+    fn push_guarded(&mut self, Guarded { request, lineage, guard }: Guarded) {
+        self.batch.push(Item { request, lineage, content: Content::Guard(guard) });
     }
 
     fn peek(&self) -> Option<Callers> {

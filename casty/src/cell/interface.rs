@@ -9,9 +9,9 @@ use bytes::Bytes;
 use super::{HandlerGate, Progress};
 use crate::actor::scope::Held;
 use crate::actor::{ActorSystem, ByteTarget, HandlerTime};
-use crate::base::{Callers, EntityId, Lineage, RequestId};
+use crate::base::{Callers, EntityId, Lineage, RequestId, label};
 use crate::codec::DecodeError;
-use crate::ledger::{GroupView, Guard, Operation, Refusal};
+use crate::ledger::{Closed, GroupView, Guard, Operation, Refusal};
 use crate::state::KeptFields;
 
 /// The shard in the id of a hook or a timer. No session has it.
@@ -235,4 +235,18 @@ pub(crate) enum Reply {
     Full,
     /// The handler has run for an earlier request with the same key, and its reply cannot be given, for this reason.
     Unknown(String),
+}
+
+impl From<Closed> for Reply {
+    /// Returns the reply to a request whose guard is closed.
+    fn from(closed: Closed) -> Self {
+        match closed {
+            Closed::Done => Self::Value(Vec::new()),
+            Closed::Reply(reply) => Self::Value(reply.into()),
+            Closed::UnreadableReply { key, schema } => Self::Unknown(format!(
+                "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{schema}`",
+                label(&key)
+            )),
+        }
+    }
 }

@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
 
-use super::Progress;
+use super::{HOOK_SHARD, Progress};
 use crate::actor::scope::{Held, Lifetime, Scope};
 use crate::actor::{ActorId, AskFailure};
 use crate::base::{Caller, Callers, EntityId, RequestId};
@@ -81,6 +81,10 @@ impl Owner for CellScope {
 
     fn request(&self) -> RequestId {
         self.running.lock().as_ref().map_or(self.first_hook, |(request, _)| *request)
+    }
+
+    fn is_request(&self) -> bool {
+        self.request().session.shard != HOOK_SHARD
     }
 
     fn is_asked(&self) -> bool {

@@ -29,7 +29,7 @@ use crate::actor::stop_queue::STOP_MAX;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
-use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Operation, Owner, Payload, Refusal};
+use crate::ledger::{Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, Operation, Owner, Payload, Refusal};
 use crate::ledger::{Amended, Amendment, Replaced, Replacement, Stamp, Unreplaced, Verdict};
 use crate::state::Layout;
 
@@ -418,6 +418,12 @@ impl CellTask {
             return Err(error);
         }
         self.current = None;
+        if let Err(why) = &recorded
+            && let Some(beginning) = self.ledger().take_beginning()
+        {
+            self.queue_again(id, lineage, beginning, why);
+            return Box::pin(self.restart()).await.map(|()| true);
+        }
         match recorded {
             Ok(_) if self.instance.existence().is_deleted => Box::pin(self.forget()).await?,
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
@@ -543,8 +549,7 @@ impl CellTask {
 
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
     async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
-        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
-        self.host.panicked(self.id());
+        self.note_panic(failure);
         drop(self.scope.take());
         match self.asker {
             // The guard stays open, and the runner tries again.
@@ -559,8 +564,36 @@ impl CellTask {
                 self.report(cause, write, Reply::Failed, Vec::new());
             }
         }
-        let _ = catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
         self.restart().await
+    }
+
+    fn note_panic(&mut self, failure: &Failure) {
+        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
+        self.host.panicked(self.id());
+        let _ = catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
+    }
+
+    /// Makes a request the next one again, because the first step of its run has failed. It will only store the run.
+    #[cold]
+    fn queue_again(&mut self, request: RequestId, lineage: Lineage, beginning: Beginning, why: &Unrecorded) {
+        if let Unrecorded::Failed(failure) = why {
+            self.note_panic(failure);
+        }
+        drop(self.scope.take());
+        self.asker = Asker::Plain;
+
+        match beginning {
+            Beginning::Keyed(guard) => {
+                self.instance.push_guarded(Guarded { request, lineage, guard: Box::new(Guard::Key(guard)) });
+            }
+            Beginning::Plain(message) => {
+                if let Err(why) = self.queue_handler(request, lineage, message.tag(), &message.body) {
+                    return self.refuse(Cause::Request(request), Reply::Refused(why));
+                }
+            }
+        }
+        // It is still the same delivery.
+        self.taken -= 1;
     }
 
     /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
@@ -646,7 +679,7 @@ impl CellTask {
         self.current = None;
         self.asker = if matches!(*guard, Guard::Key(_)) { Asker::Keyed } else { Asker::Runner };
         let reply = match verdict {
-            Ok(Verdict::Run(mut opening)) => match self.queue_handler(request, lineage, &opening) {
+            Ok(Verdict::Run(mut opening)) => match self.queue_handler(request, lineage, opening.tag, &opening.body) {
                 Ok(()) => {
                     self.asker = self.ledger().open(opening);
                     // The loop runs the handler next. That poll has a large stack, if the message needs one.
@@ -666,7 +699,7 @@ impl CellTask {
                 return self.replace(cause, replacement, amendment, stamp).await;
             }
             Ok(Verdict::Stamp) => Reply::Value(encode(&self.records.stamp()?)?),
-            Ok(Verdict::Closed(closed)) => reply_to_repetition(closed),
+            Ok(Verdict::Closed(closed)) => closed.into(),
             Err(why) => Reply::Refused(why),
         };
         self.answer_guard(cause, None, reply);
@@ -678,9 +711,9 @@ impl CellTask {
         self.instance.ledger().judge(guard, &|| self.shared.env.now())
     }
 
-    /// Makes the message of a guard that holds the next one.
-    fn queue_handler(&mut self, request: RequestId, lineage: Lineage, opening: &Opening) -> Result<(), Refusal> {
-        match self.instance.push(request, lineage, opening.tag, &opening.body) {
+    /// Makes a message the next one, such as that of a guard which holds.
+    fn queue_handler(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Refusal> {
+        match self.instance.push(request, lineage, tag, body) {
             Ok(()) => Ok(()),
             Err(Undelivered::Malformed(error)) => Err(Refusal::to_decode(Payload::Message, &error)),
             Err(Undelivered::Panicked(panic)) => Err(Refusal::DecoderPanicked(panic)),
@@ -946,18 +979,6 @@ impl CellTask {
 
     fn last_sends(&self) -> Vec<Held> {
         last_sends::watched(self.scope.take(), &self.shared.env, self.id())
-    }
-}
-
-/// Returns the reply to a request whose guard is closed.
-fn reply_to_repetition(closed: Closed) -> Reply {
-    match closed {
-        Closed::Done => Reply::Value(Vec::new()),
-        Closed::Reply(reply) => Reply::Value(reply.into()),
-        Closed::UnreadableReply { key, schema } => Reply::Unknown(format!(
-            "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{schema}`",
-            label(&key)
-        )),
     }
 }
 

@@ -41,12 +41,13 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 
 pub(crate) use self::data::{Data, EFFECT_BYTES_MAX};
-use self::flows::FlowFiring;
+pub(crate) use self::flows::Beginning;
 pub(crate) use self::flows::{Ahead, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
 pub use self::flows::{Attempt, CancelCause, Cancelled, FanOutCount, GaveUp, LeftStep, Outcome, Retry, RunState};
 pub(crate) use self::flows::{
     Attempted, Batch, Cancel, History, ItemState, Items, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
+use self::flows::{FlowFiring, Offer};
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name, reminder_name};
 pub(crate) use self::guard::Put;
 pub(crate) use self::guard::{
@@ -107,6 +108,8 @@ pub(crate) struct Ledger {
     may_have_waiters: bool,
     /// Whether `on_start` could not set a reminder, because a run of the deleted entity still had its name.
     lacks_setting: bool,
+    /// Whether the next request begins a run whose first firing has just failed.
+    repeats_beginning: bool,
 }
 
 /// The operations of the next record, and what it is made for.
@@ -134,6 +137,20 @@ enum Trigger {
     Answer(StepAddress),
 }
 
+impl Trigger {
+    /// Returns the guard of the request's key, if it has one.
+    fn key(&self) -> Option<&KeyGuard> {
+        match self {
+            Self::Key(guard) => Some(guard),
+            Self::Flow(firing) => match &firing.beginning {
+                Some(Beginning::Keyed(guard)) => Some(guard),
+                Some(Beginning::Plain(_)) | None => None,
+            },
+            Self::Firing(_) | Self::Post(..) | Self::Child(..) | Self::Answer(_) => None,
+        }
+    }
+}
+
 /// The requests of the running handler.
 #[derive(Default)]
 struct Own {
@@ -146,6 +163,8 @@ struct Own {
     completing: Mutex<Option<Completing>>,
     /// Whether the runner has that future, so that the record leaves the guard of the firing open.
     is_left_open: bool,
+    /// This mutex is never locked either.
+    offer: Mutex<Option<Offer>>,
     /// Why the handler has to be undone.
     refusal: Option<Refusal>,
     error: Option<HandlerErr>,
@@ -215,6 +234,7 @@ impl Ledger {
             is_starting: false,
             may_have_waiters,
             lacks_setting: false,
+            repeats_beginning: false,
         }
     }
 
@@ -377,6 +397,9 @@ impl Ledger {
             self.check(&own, &operations);
         }
         self.count_runs(&own);
+        if let Some(offer) = own.offer.get_mut().take() {
+            self.pass_offer(offer);
+        }
         if !own.claims.is_empty()
             && let Ok(rows) = self.rows()
         {

@@ -124,7 +124,8 @@ impl Operation {
 
     /// Returns whether this changes the queue of a `#[flow]`, as each record does that begins a run.
     pub(crate) fn is_of_queue(&self) -> bool {
-        matches!(self, Self::Put { space: Space::Queued, .. })
+        // A run that ends in its first record leaves no row of a queue.
+        matches!(self, Self::Put { space: Space::Queued | Space::Ended, .. })
     }
 
     /// Returns whether this changes the row with this name.

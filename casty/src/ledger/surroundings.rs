@@ -16,6 +16,11 @@ pub(crate) trait Owner: Send + Sync {
     /// Returns the request whose handler runs, or the id of the hook or timer.
     fn request(&self) -> RequestId;
 
+    /// Returns whether the running handler is that of a request, and not a hook or a timer.
+    fn is_request(&self) -> bool {
+        true
+    }
+
     /// Returns whether the handler of another entity waits for the running one.
     fn is_asked(&self) -> bool;
 

@@ -10,9 +10,9 @@ use serde::de::DeserializeOwned;
 
 use super::{Flow, Run, RunId, encode_value};
 use crate::actor::{Actor, Ctx, Handles, Message, SentTo, WireMessage};
-use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, tag};
+use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, stack, tag};
 use crate::ledger::{Cancel, CancelCause, END_RUN, END_RUN_NAME, FlowOf, History, Ledger, Outcome, Polled, Refusal};
-use crate::ledger::{Returned, RunKey, RunRules, StepTypes, StoredMessage};
+use crate::ledger::{Replay, Returned, RunKey, RunRules, StepTypes, StoredMessage};
 
 impl FlowOf {
     /// Describes the flow of the message `M`.
@@ -206,7 +206,7 @@ pub fn handle_flow<A: Actor, M: WireMessage, R>(
     true
 }
 
-/// Continues a run of a `#[flow]` if one has fired, and otherwise begins one.
+/// Continues a run of a `#[flow]` if one has fired. Otherwise it begins one, which takes its first step at once if it may.
 pub fn handle_run<A: HandlesFlow<M>, M: WireMessage>(
     actor: &mut A,
     ctx: &mut Ctx<A>,
@@ -215,8 +215,15 @@ pub fn handle_run<A: HandlesFlow<M>, M: WireMessage>(
 ) -> RunId<M> {
     check_entity(ctx.ledger().is_some(), A::NAME);
     let now = ctx.now();
-    let Some(mut replay) = ctx.flow_ledger().take_replay(M::TAG, now) else {
-        return RunId::new(begin_run(ctx.flow_ledger(), StoredMessage::of(msg), now));
+    let mut replay = match ctx.flow_ledger().take_replay(M::TAG, now) {
+        Some(replay) => replay,
+        None => match begin_own_run(ctx.flow_ledger(), StoredMessage::of_ref(&msg), now) {
+            (_, Some(replay)) => replay,
+            (key, None) => {
+                stack::discard(msg);
+                return RunId::new(key);
+            }
+        },
     };
     let run = RunId::new(replay.key());
     // A stored value may have references to entities.
@@ -315,6 +322,21 @@ impl<A: Actor> Ctx<A> {
 /// Returns the key of the new run. After a refusal, the handler is undone, and so nobody gets the key.
 fn begin_run(ledger: &mut Ledger, message: Result<StoredMessage, Refusal>, now: SystemTime) -> RunKey {
     ledger.attempt(|ledger| ledger.begin_run(&message?, now)).unwrap_or_default()
+}
+
+/// Works like [`begin_run`] for the message that is being handled. Also returns the replay of the first firing, if that
+/// shares the record.
+fn begin_own_run(
+    ledger: &mut Ledger,
+    message: Result<StoredMessage, Refusal>,
+    now: SystemTime,
+) -> (RunKey, Option<Replay>) {
+    let begun = ledger.attempt(|ledger| {
+        let message = message?;
+        let key = ledger.begin_run(&message, now)?;
+        Ok((key, ledger.first_replay(key, message, now)))
+    });
+    begun.unwrap_or_default()
 }
 
 /// After a refusal, the handler is undone, and so the number has no effect.

@@ -33,7 +33,7 @@ pub(crate) use self::run::{Entry, Form, Kind, OpenStep, RunRow, StepName, Stop, 
 #[cfg(feature = "sim")]
 pub(crate) use self::runs::samples;
 pub(crate) use self::runs::{
-    Batch, Cancel, History, ItemState, Items, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
+    Batch, Beginning, Cancel, History, ItemState, Items, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
 pub use self::runs::{CancelCause, Cancelled, FanOutCount, GaveUp, LeftStep, Outcome, Retry, RunState};
 use super::guard::{Act, Effect};
@@ -74,6 +74,15 @@ pub(super) struct FlowFiring {
     /// Only stores the answer that has caused this firing, or ends the wait for the `rate`. The cell takes it if the
     /// firing fails, so no answer is lost and no queue is blocked.
     pub(super) fallback: Option<Act>,
+    /// The request that has begun the run, if this firing shares its record.
+    pub(super) beginning: Option<Beginning>,
+}
+
+/// The future of a step, with the name and the content of the row that opens the step.
+pub(super) struct Offer {
+    name: String,
+    content: Bytes,
+    future: Completing,
 }
 
 /// Which firing of its run a firing is.
@@ -112,6 +121,7 @@ impl FlowFiring {
             before: Standing::of(row),
             resumed: None,
             fallback: None,
+            beginning: None,
         }
     }
 
@@ -286,13 +296,20 @@ impl Ledger {
         draft.own.operations.extend(run.store(name, due));
     }
 
-    /// Stores a run that has opened a `run` step, and passes the future of that step to the runner.
-    fn offer_step(&mut self, name: &str, run: RunRow, due: u64, future: Completing) -> Result<(), Refusal> {
+    /// Stores a run that has opened a `run` step. The runner gets the future of that step if the record is made.
+    fn offer_step(&mut self, name: &str, run: RunRow, due: u64, future: Completing) {
         self.suspend_run(name, run, due);
-        if let Some(Operation::Put { content, .. }) = self.draft().own.operations.last().cloned() {
-            self.rows()?.offer(self.group.entity_type(), self.id(), name, content, future);
+        let own = &mut self.draft().own;
+        if let Some(Operation::Put { content, .. }) = own.operations.last() {
+            *own.offer.get_mut() = Some(Offer { name: name.to_owned(), content: content.clone(), future });
         }
-        Ok(())
+    }
+
+    /// Passes the future of the step that a record opens to the runner.
+    pub(super) fn pass_offer(&self, Offer { name, content, future }: Offer) {
+        if let Ok(rows) = self.rows() {
+            rows.offer(self.group.entity_type(), self.id(), &name, content, future);
+        }
     }
 
     /// Passes the future of an open `run` step to the runner. The row stays as it is.

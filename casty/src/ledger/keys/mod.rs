@@ -118,7 +118,7 @@ impl Ledger {
 
     /// Closes the guard of a key with the row that has this reply.
     pub(super) fn seal_key(&mut self, reply: &[u8], now: &dyn Fn() -> SystemTime) -> Result<(), Refusal> {
-        let Some(Trigger::Key(guard)) = self.trigger() else { return Ok(()) };
+        let Some(guard) = self.trigger().and_then(Trigger::key) else { return Ok(()) };
         Refusal::check_size(Payload::Reply, reply.len(), KEYED_REPLY_BYTES_MAX)?;
         let schema = self.handlers.schema_of_reply(guard.tag, reply)?.to_owned();
         let reply = Bytes::copy_from_slice(reply);
@@ -135,8 +135,8 @@ impl Ledger {
 pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
     let rows = operations.iter().filter_map(Operation::row).filter(|(space, ..)| *space == Space::Keys);
     let changed: Vec<_> = rows.map(|(_, name, content)| (&**name, content.is_some())).collect();
-    match trigger {
-        Some(Trigger::Key(guard)) => assert_eq!(changed, [(guard.key.as_bytes(), true)], "a key stays open"),
-        _ => assert!(changed.is_empty(), "a request without a key changes one"),
+    match trigger.and_then(Trigger::key) {
+        Some(guard) => assert_eq!(changed, [(guard.key.as_bytes(), true)], "a key stays open"),
+        None => assert!(changed.is_empty(), "a request without a key changes one"),
     }
 }

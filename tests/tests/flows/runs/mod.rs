@@ -5,6 +5,7 @@ mod cancels;
 mod clusters;
 mod deploys;
 mod fans;
+mod first_steps;
 mod keeping;
 mod keys;
 mod loops;

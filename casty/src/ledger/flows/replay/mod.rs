@@ -665,7 +665,10 @@ impl Replay {
                 Ok(())
             }
             Halt::Runs(future) => ledger.run_step(&name, number, future),
-            Halt::Offers(future) => ledger.offer_step(&name, row, millis(self.now), future),
+            Halt::Offers(future) => {
+                ledger.offer_step(&name, row, millis(self.now), future);
+                Ok(())
+            }
             Halt::Fails(why) | Halt::Unposted(why) => Err(why.into()),
             Halt::Stops | Halt::Planned => unreachable!("each form ends its runs itself"),
         }

@@ -117,6 +117,11 @@ impl Ledger {
         Ok(self.queue(flow)?.open > 0)
     }
 
+    /// Returns how many runs of a flow are open.
+    pub(super) fn open_count(&self, flow: u32) -> Result<u32, Refusal> {
+        Ok(self.queue(flow)?.open)
+    }
+
     /// Returns how many runs of a flow wait for their turn, unless a cancel has reached all of them.
     pub(crate) fn queued_runs(&self, flow: u32) -> Result<u32, Refusal> {
         let queue = self.queue(flow)?;
