@@ -132,6 +132,9 @@ impl Level {
     /// The level from which a run stores what has started it.
     pub(crate) const STARTERS: u16 = 4;
 
+    /// The level from which a region sends the outcome of a run with the news of its end.
+    pub(crate) const OUTCOME_NEWS: u16 = 4;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -11,6 +11,8 @@ use crate::ledger::{Guard, Number, RunKey, Space};
 pub(super) const WATCH: u32 = tag("casty.watch");
 /// A [`Watch`], followed by the key of the run whose end it waits for. Level 3.
 pub(super) const WATCH_RUN: u32 = tag("casty.watch-run");
+/// The same, from a router that reads [`Ended`](super::protocol::RouterMessage::Ended). Level 4.
+pub(super) const WATCH_OUTCOME: u32 = tag("casty.watch-outcome");
 pub(super) const ACTIVITY: u32 = tag("casty.activity");
 pub(super) const REPAIR: u32 = tag("casty.repair");
 
@@ -52,8 +54,18 @@ pub(crate) struct Activity {
 
 pub(super) enum Order {
     Activity,
-    Watch(Watch, Option<RunKey>),
+    Watch(Watch, Awaited),
     Repair(Repair),
+}
+
+/// The news for which a feed waits.
+#[derive(Clone, Copy)]
+pub(super) enum Awaited {
+    Change,
+    /// That this run has ended.
+    End(RunKey),
+    /// How this run has ended.
+    Outcome(RunKey),
 }
 
 impl Order {
@@ -61,8 +73,9 @@ impl Order {
     pub(super) fn decode(tag: u32, body: &[u8]) -> Option<Result<Self, DecodeError>> {
         match tag {
             ACTIVITY => Some(Ok(Self::Activity)),
-            WATCH => Some(decode(body).map(|watch| Self::Watch(watch, None))),
-            WATCH_RUN => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Some(run)))),
+            WATCH => Some(decode(body).map(|watch| Self::Watch(watch, Awaited::Change))),
+            WATCH_RUN => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Awaited::End(run)))),
+            WATCH_OUTCOME => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Awaited::Outcome(run)))),
             REPAIR => Some(decode(body).map(Self::Repair)),
             _ => None,
         }

@@ -217,6 +217,8 @@ pub(crate) enum RouterMessage {
     HoldsThread { session: SessionId, sequence: u64, leader: LeaderId },
     /// The entity that this feed [watches](super::orders::Watch) has changed. Routers of release 0.1.0 watch nothing.
     Changed { feed: u64 },
+    /// The run that this feed watches has ended, and this is the answer to its scan. Only routers that ask for it get this.
+    Ended { feed: u64, answer: Bytes },
 }
 
 impl RouterMessage {
@@ -226,6 +228,7 @@ impl RouterMessage {
             Self::Answer { outcome: Outcome::Value(value), .. } => MESSAGE_OVERHEAD_BYTES + value.len(),
             Self::Answer { outcome: Outcome::Refused(why), .. } => MESSAGE_OVERHEAD_BYTES + why.to_string().len(),
             Self::Answer { outcome: Outcome::Unknown(reason), .. } => MESSAGE_OVERHEAD_BYTES + reason.len(),
+            Self::Ended { answer, .. } => MESSAGE_OVERHEAD_BYTES + answer.len(),
             _ => MESSAGE_OVERHEAD_BYTES,
         }
     }
@@ -295,6 +298,11 @@ enum RouterItem<'a> {
     Changed {
         feed: u64,
     },
+    Ended {
+        feed: u64,
+        #[serde(serialize_with = "at_once")]
+        answer: &'a [u8],
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -315,6 +323,7 @@ pub(crate) fn encode_to_router(group: GroupId, messages: &[RouterMessage], out: 
             &RouterMessage::Reopen { session, counter } => RouterItem::Reopen { session, counter },
             &RouterMessage::Closed { epoch } => RouterItem::Closed { epoch },
             &RouterMessage::Changed { feed } => RouterItem::Changed { feed },
+            RouterMessage::Ended { feed, answer } => RouterItem::Ended { feed: *feed, answer },
             &RouterMessage::Expired { origin } => RouterItem::Expired { origin },
             &RouterMessage::HoldsThread { session, sequence, leader } => {
                 RouterItem::HoldsThread { session, sequence, leader }
@@ -351,6 +360,7 @@ pub(crate) fn decode_to_router(bytes: &Bytes) -> Result<(GroupId, Vec<RouterMess
             RouterItem::Reopen { session, counter } => RouterMessage::Reopen { session, counter },
             RouterItem::Closed { epoch } => RouterMessage::Closed { epoch },
             RouterItem::Changed { feed } => RouterMessage::Changed { feed },
+            RouterItem::Ended { feed, answer } => RouterMessage::Ended { feed, answer: Bytes::copy_from_slice(answer) },
             RouterItem::Expired { origin } => RouterMessage::Expired { origin },
             RouterItem::HoldsThread { session, sequence, leader } => {
                 RouterMessage::HoldsThread { session, sequence, leader }

@@ -4,6 +4,7 @@
 
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::builds::{Build, quoted};
@@ -15,9 +16,9 @@ use super::table::{
 use super::table::{RunFilter, RunPage, RunProgress, RunView};
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
-use crate::base::{BoxError, Direction, EntityId, GroupId, SessionId, Span, label, line};
+use crate::base::{BUCKETS, BoxError, Direction, EntityId, GroupId, SessionId, Span, label, line};
 use crate::codec::{DecodeError, decode, encode_transient, tag};
-use crate::ledger::{Number, RunKey, StoredMessage, millis};
+use crate::ledger::{Number, RunKey, StoredMessage, millis, unpack};
 
 /// The tag of a scan.
 pub(super) const SCAN: u32 = tag("casty.scan");
@@ -160,6 +161,13 @@ pub(super) fn answer(
     let found = find(group, table, types, entity_type, query, now)
         .unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
     encode_transient(&(found, table.end())).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
+}
+
+/// Returns the answer to [`Wanted::Progress`] for the ended run with this row.
+pub(super) fn answer_of_ended(content: &[u8]) -> Option<Bytes> {
+    let found = Found::Progress(RunProgress::Ended(Box::new(unpack(content).ok()?)));
+    // The caller asks only the group of one entity, and needs no end of the table.
+    encode_transient(&(found, BUCKETS)).ok().map(Bytes::from)
 }
 
 fn find(

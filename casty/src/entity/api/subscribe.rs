@@ -3,6 +3,7 @@
 //! The streams of one process with the same entity and message share a feed. In each round, the feed has the region [note](Watch) it, and
 //! then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a window, and does not
 //! keep its entity in memory. The feed of a run works alike: only the end of the run finds its note, and its read is a scan.
+//! The news of that end usually brings the answer, and then counts as a round.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -21,11 +22,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::handle::EntityPath;
 use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
-use crate::base::{EntityId, StableMap, spawn_boxed};
+use crate::base::{EntityId, Level, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
 use crate::entity::Router;
 use crate::entity::meters::feeds_gauge;
-use crate::entity::orders::{WATCH, WATCH_RUN, Watch};
+use crate::entity::orders::{WATCH, WATCH_OUTCOME, WATCH_RUN, Watch};
 use crate::entity::scan::SCAN;
 use crate::ledger::RunKey;
 
@@ -158,6 +159,19 @@ impl Feeds {
     pub(in crate::entity) fn wake(&self, feed: u64) {
         self.0.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
     }
+
+    /// Gives the streams of a run's feed the answer that has come with the news of its end.
+    pub(in crate::entity) fn end(&self, feed: u64, answer: Bytes) {
+        let Some(feed) = self.0.lock().by_number.get(&feed).cloned() else { return };
+        let mut round = 0;
+        feed.demand.send_modify(|demand| {
+            demand.begun += 1;
+            round = demand.begun;
+        });
+        feed.publish(round, Ok(answer));
+        // The region has removed the note.
+        feed.changed.notify_one();
+    }
 }
 
 /// A stream that has begun.
@@ -222,6 +236,15 @@ impl Reader {
 }
 
 impl Feed {
+    /// Ends a round, unless the news of a run's end has overtaken it.
+    fn publish(&self, round: u64, answer: Answer) {
+        self.last.send_modify(|last| {
+            if round > last.0 {
+                *last = (round, answer);
+            }
+        });
+    }
+
     /// Runs rounds until the last stream is dropped, or the router closes.
     async fn run(self: Arc<Self>, path: EntityPath, read: Read, number: u64) {
         let gauge = feeds_gauge(path.router.env().system());
@@ -271,7 +294,10 @@ impl Feed {
                 let watch = Watch { feed, last: noted, next: noted + 1 };
                 let is_unchanged = match question {
                     Question::Message(..) => region.order::<bool>(WATCH, &watch).await,
-                    Question::Run(run, _) => region.order::<bool>(WATCH_RUN, &(watch, *run)).await,
+                    Question::Run(run, _) => {
+                        let order = if router.level() >= Level::OUTCOME_NEWS { WATCH_OUTCOME } else { WATCH_RUN };
+                        region.order::<bool>(order, &(watch, *run)).await
+                    }
                 };
                 // After an error, the region may make the note after the read. Then that note must not count.
                 noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
@@ -298,7 +324,7 @@ impl Feed {
                     // A read that panics restarts its entity, and that can be a change.
                     (noted, look_at, pause) = (noted + 1, Instant::now(), Some(POLL_PERIOD));
                 }
-                self.last.send_modify(|last| *last = (round, answer));
+                self.publish(round, answer);
             }
             if router.is_closed() {
                 return;

@@ -92,7 +92,7 @@ fn shorten(messages: &mut Vec<RouterMessage>) -> Vec<RouterMessage> {
         return dropped;
     }
     // Dropped `Closed` and `Expired` messages are not replaced. A router without an answer asks again, and gets them
-    // then. A feed learns of a dropped `Changed` when it renews its note.
+    // then. A feed learns of a dropped `Changed` or `Ended` when it renews its note.
     let before = messages.extract_if(.., |message| matches!(message, RouterMessage::Reopen { .. }));
     let again: BTreeMap<SessionId, u64> =
         before.chain(dropped.iter().cloned()).filter_map(|message| session_of(&message)).collect_tree();
@@ -109,7 +109,8 @@ fn session_of(message: &RouterMessage) -> Option<(SessionId, u64)> {
         RouterMessage::Closed { .. }
         | RouterMessage::Expired { .. }
         | RouterMessage::HoldsThread { .. }
-        | RouterMessage::Changed { .. } => None,
+        | RouterMessage::Changed { .. }
+        | RouterMessage::Ended { .. } => None,
     }
 }
 

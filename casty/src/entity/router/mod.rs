@@ -331,6 +331,7 @@ impl Router {
                         expired = Some(origin);
                     }
                     RouterMessage::Changed { feed } => self.feeds.wake(feed),
+                    RouterMessage::Ended { feed, answer } => self.feeds.end(feed, answer),
                     RouterMessage::HoldsThread { session, sequence, leader } => {
                         queue.held_thread(session, sequence, leader, &mut finished);
                     }

@@ -224,6 +224,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         router_frame(GroupId(7), &[]),
         router_frame(GroupId(7), &blocked),
         router_frame(GroupId(7), &[RouterMessage::Changed { feed: 300 }]),
+        router_frame(GroupId(7), &[RouterMessage::Ended { feed: 300, answer: b"answer"[..].into() }]),
     ]
 }
 

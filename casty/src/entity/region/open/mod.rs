@@ -397,12 +397,9 @@ impl OpenRegion {
             Some(Ok(Order::Activity)) => {
                 activity::of(now, session.entity_type, &request.entity, &mut self.cells, &self.sessions)
             }
-            Some(Ok(Order::Watch(watch, run))) => {
-                let subject = match run {
-                    Some(run) => notes::Subject::of_run(session.entity_type, &request.entity, run.name().as_bytes()),
-                    None => notes::Subject::of_entity(session.entity_type, &request.entity),
-                };
-                match self.notes.watch(now, subject, session.origin, self.sessions.peer(*session), watch) {
+            Some(Ok(Order::Watch(watch, awaited))) => {
+                let entity = (session.entity_type, &request.entity);
+                match self.notes.watch(now, entity, awaited, session.origin, self.sessions.peer(*session), watch) {
                     // A deposed leader would not learn of changes.
                     Some(true) => return self.confirm(id, reasons::flag(true), 0),
                     Some(false) => reasons::flag(false),

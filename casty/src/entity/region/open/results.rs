@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::cell::Cell;
 use super::external::External;
 use super::log::Log;
-use super::notes::{Notes, Subject};
+use super::notes::{Notes, Run};
 use super::reads::Reads;
 use super::sessions::Sessions;
 use super::{Answer, CellKey, Change, Completion, Outbox, reasons};
@@ -16,7 +16,7 @@ use crate::cell::{Cause, Handled, Reply, Write};
 use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Outcome;
 use crate::entity::region::replies::Charge;
-use crate::ledger::{Operation, Space};
+use crate::ledger::{Operation, RunKey, Space};
 
 /// A running entity, and the parts of its region that take its results.
 pub(super) struct Results<'a> {
@@ -135,13 +135,15 @@ impl Results<'_> {
         }
         let mut ended = Vec::new();
         for operation in &write.operations {
-            if let Operation::Put { space: Space::Ended, name, .. } = operation {
-                ended.push(Subject::of_run(self.entity_type, self.entity, name));
+            if let Operation::Put { space: Space::Ended, name, content, .. } = operation
+                && let Some(key) = RunKey::of_name(name)
+            {
+                ended.push((Run { entity_type: self.entity_type, entity: self.entity.clone(), key }, content.clone()));
             }
         }
         let batch = self.log.push(&change, write.operations, completion)?;
-        for run in ended {
-            self.notes.ends_in(batch, run);
+        for (run, content) in ended {
+            self.notes.ends_in(batch, run, content);
         }
         // Later reads of the entity wait for this batch.
         self.cell.recorded_in(batch);
