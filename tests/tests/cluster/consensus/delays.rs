@@ -1,4 +1,4 @@
-//! A network in memory with an adjustable round trip between any two nodes.
+//! A network in memory with an adjustable round trip between any two nodes, and an adjustable bandwidth.
 
 use std::io;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ type RoundTrips = Box<dyn Fn(usize, usize) -> u64 + Send + Sync>;
 pub(super) struct Delays {
     memory: Arc<MemoryNet>,
     round_trips: watch::Sender<RoundTrips>,
+    /// The bandwidth of each connection, in megabits a second.
+    megabits: watch::Sender<f64>,
 }
 
 /// The network as one node sees it.
@@ -33,7 +35,11 @@ pub(super) fn address(node: usize) -> String {
 
 impl Delays {
     pub(super) fn new(round_trip: u64) -> Self {
-        Self { memory: Arc::default(), round_trips: watch::Sender::new(Box::new(move |_, _| round_trip)) }
+        Self {
+            memory: Arc::default(),
+            round_trips: watch::Sender::new(Box::new(move |_, _| round_trip)),
+            megabits: watch::Sender::new(f64::INFINITY),
+        }
     }
 
     pub(super) fn of(&self, node: usize) -> Arc<dyn Net> {
@@ -46,6 +52,10 @@ impl Delays {
         drop(self.round_trips.send_replace(Box::new(between)));
     }
 
+    pub(super) fn set_megabits(&self, megabits: f64) {
+        self.megabits.send_replace(megabits);
+    }
+
     fn round_trip(&self, (a, b): (usize, usize)) -> Duration {
         Duration::from_millis(self.round_trips.borrow()(a, b))
     }
@@ -54,9 +64,14 @@ impl Delays {
     async fn forward(self, link: (usize, usize), mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin) {
         let (sent, mut in_flight) = mpsc::unbounded_channel();
         let send = async move {
-            let mut bytes = Vec::with_capacity(4_096);
+            let mut bytes = Vec::with_capacity(64 << 10);
+            let mut free_at = Instant::now();
             while from.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
-                _ = sent.send((Instant::now() + self.round_trip(link) / 2, bytes.clone()));
+                let seconds = 8.0 * bytes.len() as f64 / (*self.megabits.borrow() * 1e6);
+                free_at = free_at.max(Instant::now()) + Duration::from_secs_f64(seconds);
+                // Timers round up to a millisecond, which would lengthen every round trip.
+                let queued = Duration::from_millis((free_at - Instant::now()).as_millis() as u64);
+                _ = sent.send((Instant::now() + queued + self.round_trip(link) / 2, bytes.clone()));
                 bytes.clear();
             }
         };

@@ -3,4 +3,5 @@
 mod delays;
 mod elections;
 mod log;
+mod round_trips;
 mod slow_links;
