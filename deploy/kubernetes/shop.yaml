@@ -145,7 +145,7 @@ spec:
             - { name: node, containerPort: 8001 }
             - { name: api, containerPort: 8080 }
             - { name: admin, containerPort: 9001 }
-          # After a crash, a node checks its file before it listens.
+          # A node opens its file before it listens. After a crash of casty 0.1.3 or earlier, it reads all of it.
           startupProbe:
             httpGet:
               path: /livez

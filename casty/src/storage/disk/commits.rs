@@ -87,7 +87,8 @@ impl StoreFile {
             tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node gets its latest entries from other replicas, and without one they are lost");
         }
         self.guarded(|database| {
-            let write = database.begin_write()?;
+            let mut write = database.begin_write()?;
+            make_recoverable(&mut write);
             let mut tables = Tables::open(&write, self.moments())?;
             for work in work {
                 tables.apply(work)?;
@@ -151,8 +152,7 @@ impl StoreFile {
                         write.set_durability(Durability::None)?;
                         return Ok(write.commit()?);
                     }
-                    journal.restart(self.commit_next_epoch(write, false)?);
-                    Ok(())
+                    self.end_lazy_epoch(journal, write)
                 },
             ),
         }
@@ -172,7 +172,7 @@ impl StoreFile {
         self.transact(
             |tables| apply(tables, checkpoints.iter().copied()),
             |mut write, _| {
-                write.set_two_phase_commit(true);
+                make_recoverable(&mut write);
                 self.commit(write)
             },
         )
@@ -199,7 +199,7 @@ impl StoreFile {
             }
             Journal::None | Journal::Synced(_) => Ok(()),
             Journal::Lazy(journal) => {
-                journal.restart(self.guarded(|database| self.commit_next_epoch(database.begin_write()?, false))?);
+                self.guarded(|database| self.end_lazy_epoch(journal, database.begin_write()?))?;
                 journal.marker.iter().for_each(Marker::set_synced);
                 Ok(())
             }
@@ -211,10 +211,7 @@ impl StoreFile {
         match &self.journal {
             Journal::None => Ok(()),
             Journal::Synced(journal) => self.write_with_backlog(journal, [].iter(), journal.has_begun()).map(drop),
-            Journal::Lazy(journal) => {
-                journal.restart(self.guarded(|database| self.commit_next_epoch(database.begin_write()?, false))?);
-                Ok(())
-            }
+            Journal::Lazy(journal) => self.guarded(|database| self.end_lazy_epoch(journal, database.begin_write()?)),
         }
     }
 
@@ -257,8 +254,7 @@ impl StoreFile {
         self.transact(change, |mut write, _| {
             if let Some(stamp) = journal.stamp() {
                 tables::expect_stamp(&write, stamp)?;
-                // Otherwise redb takes a damaged page of its last transaction for a torn one, and returns to the transaction before it.
-                write.set_two_phase_commit(true);
+                make_recoverable(&mut write);
             }
             let epoch = self.commit_next_epoch(write, goes_on)?;
             if goes_on {
@@ -288,6 +284,13 @@ impl StoreFile {
         })
     }
 
+    /// Syncs a transaction that has the work of all lazy frames so far, and begins the journal again.
+    fn end_lazy_epoch(&self, journal: &LazyJournal, mut write: WriteTransaction) -> Result<(), redb::Error> {
+        make_recoverable(&mut write);
+        journal.restart(self.commit_next_epoch(write, false)?);
+        Ok(())
+    }
+
     /// Commits a transaction that has the work of all frames so far. Returns the epoch that begins.
     fn commit_next_epoch(&self, write: WriteTransaction, is_synced: bool) -> Result<u64, redb::Error> {
         let number = tables::begin_next_epoch(&write, is_synced)?;
@@ -298,6 +301,14 @@ impl StoreFile {
     fn commit(&self, write: WriteTransaction) -> Result<(), redb::Error> {
         Ok(self.full_disk.while_committing(|| write.commit())?)
     }
+}
+
+/// Lets a start after a crash continue from this transaction without reading the whole file.
+///
+/// The transaction then stores which pages are free, and commits in two phases. With only one, redb would also take a
+/// damaged page for a torn commit, and silently return to the transaction before it.
+pub(super) fn make_recoverable(write: &mut WriteTransaction) {
+    write.set_quick_repair(true);
 }
 
 fn apply<'a>(tables: &mut Tables<'_>, work: impl Iterator<Item = &'a Work>) -> Result<Vec<Work>, redb::Error> {

@@ -70,6 +70,8 @@ pub(super) struct StoreFile {
     moments: Moments,
     pub(super) journal: Journal,
     pub(super) journal_errors: AtomicU64,
+    /// Whether the last process has not closed the file.
+    pub(super) follows_crash: bool,
     pub(super) lock: Option<FolderLock>,
 }
 
@@ -112,6 +114,7 @@ impl StoreFile {
         if let Some(leftovers) = store.leftovers(last_run, || unsynced::read_journal(folder))? {
             // Without a marker, an earlier release would write lazy frames in the same epoch.
             store.resume(&leftovers, syncs_frames && last_run.has_left_a_journal())?;
+            store.follows_crash = true;
         }
         match settings.fsync {
             Fsync::EveryCommit => {
@@ -180,6 +183,7 @@ impl StoreFile {
             moments,
             journal: Journal::None,
             journal_errors: AtomicU64::new(0),
+            follows_crash: false,
             lock,
         };
         match owner {
@@ -233,6 +237,7 @@ impl StoreFile {
             moments: Moments::default(),
             journal: Journal::None,
             journal_errors: AtomicU64::new(0),
+            follows_crash: false,
             lock,
         };
         match owner {

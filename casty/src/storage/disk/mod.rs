@@ -32,6 +32,7 @@ mod read_only;
 mod read_pace;
 mod rewrite;
 mod rows;
+mod scrub;
 mod settings;
 #[cfg(feature = "testkit")]
 #[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
@@ -121,8 +122,7 @@ pub struct DiskStores {
 impl DiskStores {
     /// Opens the store of `identity` in a folder, or creates it.
     ///
-    /// This reads a disk. It takes long if the file is large and was not closed properly, so do not call it on a thread that must
-    /// not block.
+    /// This reads and syncs a disk, so do not call it on a thread that must not block.
     pub fn open(folder: impl AsRef<Path>, identity: &Identity) -> Result<Self, StoreError> {
         Self::open_with(folder, identity, &DiskSettings::default())
     }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use redb::backends::FileBackend;
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTableMetadata, StorageBackend};
 
+use super::commits::make_recoverable;
 use super::file::{OpenDatabase, StoreFile, UNFINISHED, guarded};
 use super::full_disk::PatientFile;
 use super::rows::{self, AddressedRow, Generation, ROWS, RowAddress};
@@ -283,7 +284,7 @@ fn complete(read: &ReadTransaction, copy: &Database) -> Result<(), redb::Error> 
     if write.open_table(ROWS)?.len()? != read.open_table(ROWS)?.len()? {
         return Err(io::Error::other("it has another number of rows than the file").into());
     }
-    // Otherwise redb could take damage for a torn write, and return to a transaction in which the copy was incomplete.
-    write.set_two_phase_commit(true);
+    // This also keeps redb from returning to a transaction in which the copy was incomplete.
+    make_recoverable(&mut write);
     Ok(write.commit()?)
 }

@@ -21,6 +21,7 @@ use super::meters::Meters;
 use super::pace::Pace;
 use super::read_ahead::ReadAhead;
 use super::rows::{Generation, RowsView};
+use super::scrub::Scrub;
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
@@ -43,6 +44,7 @@ pub(super) struct Writer {
     /// `None` after the store was closed.
     open: RwLock<Option<Open>>,
     thread: Mutex<Option<JoinHandle<()>>>,
+    pub(super) scrub: Mutex<Option<Scrub>>,
     /// The highest generation number so far.
     newest: AtomicU32,
     meters: Arc<Meters>,
@@ -92,6 +94,12 @@ impl Writer {
         let thread = thread::Builder::new().name("casty-store".to_owned()).spawn(run)?;
         writer.open.write().iter_mut().for_each(|open| open.thread = Some(thread.thread().clone()));
         *writer.thread.lock() = Some(thread);
+
+        let file = writer.file()?;
+        if file.follows_crash {
+            let health = writer.health.clone();
+            *writer.scrub.lock() = Some(Scrub::start(file, move |why| health.fail(why))?);
+        }
         Ok(writer)
     }
 
@@ -146,6 +154,7 @@ impl Writer {
             health,
             open: RwLock::new(Some(Open { file, queue: sender, thread: None })),
             thread: Mutex::default(),
+            scrub: Mutex::default(),
             newest: newest.into(),
             meters: Arc::new(meters),
             pace,
@@ -298,6 +307,11 @@ impl Writer {
 
     /// Writes all queued work and closes the file. If the disk is full, the rest of the work fails.
     pub(super) fn close(&self) {
+        let scrub = self.scrub.lock().take();
+        if let Some(scrub) = scrub {
+            scrub.stop();
+        }
+
         let open = self.open.write().take();
         open.iter().for_each(|open| open.file.end_waiting());
         let thread = open.and_then(|open| open.thread);

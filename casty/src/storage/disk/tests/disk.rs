@@ -55,6 +55,7 @@ struct Contents {
 struct State {
     files: [Contents; 2],
     syncs: u64,
+    bytes_read: usize,
     /// Whether syncs are held back.
     held: bool,
     /// Whether the syncs of the journal pass all the same.
@@ -188,6 +189,10 @@ impl FaultyDisk {
         self.0.state.lock().full_at_sync = full;
     }
 
+    pub(super) fn bytes_read(&self) -> usize {
+        self.0.state.lock().bytes_read
+    }
+
     pub(super) fn syncs(&self) -> u64 {
         self.0.state.lock().syncs
     }
@@ -260,6 +265,7 @@ impl StorageBackend for FaultyFile {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let mut state = self.0.state.lock();
+        state.bytes_read += out.len();
         match &mut state.reads_held {
             Some(reads) if reads.passed < SLOW_READS => {
                 reads.passed += 1;

@@ -1,5 +1,6 @@
 //! Tests of what only a store on a disk has to do.
 
+mod crashes;
 mod damage;
 mod disk;
 mod faults;

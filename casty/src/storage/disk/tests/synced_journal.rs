@@ -70,9 +70,13 @@ fn entries_become_durable_while_a_large_checkpoint_waits_for_the_disk() {
     disk.hold_file();
     let (sender, is_saved) = std::sync::mpsc::channel();
     save(&log, &*table, 1, Box::new(move |result| drop(sender.send(result))));
-    // The backlog has a transaction of its own, and each transaction has two phases.
-    disk.pass_one();
-    disk.pass_one();
+    // The backlog has a transaction of its own. It has two phases, and another sync if the file grows.
+    let file = stores.writer.file().unwrap();
+    disk.wait_until_held();
+    while !file.synced_journal().unwrap().backlog().appends.is_empty() {
+        disk.pass_one();
+        disk.wait_until_held();
+    }
     let after_blackouts = |end, rows: &[usize]| {
         for seed in 0..10 {
             let log = disk.without_power(seed).open(folder.path()).log(GROUP).unwrap();

@@ -1,0 +1,115 @@
+//! Tests of the start after a crash: how much it reads, and which damage is found then.
+
+use std::fs;
+use std::path::Path;
+
+use futures_util::FutureExt;
+use tempfile::TempDir;
+
+use super::super::file::FILE;
+use super::disk::FaultyDisk;
+use super::rows::{put, save_durably};
+use super::unsynced::{killed, open_with};
+use super::{GROUP, open};
+use crate::storage::suite::{durable, entries};
+use crate::storage::{Change, DiskStores, Fsync, StoreError, Stores};
+
+const ROWS: u16 = 600;
+
+/// The first bytes of each key and of each value, by which a test finds them in the file.
+const KEY: &[u8] = b"\xa7key\x5b";
+const VALUE: &[u8] = b"\xa7value\x5b";
+
+fn key(number: u16) -> Vec<u8> {
+    [KEY, &number.to_be_bytes()].concat()
+}
+
+/// Returns the folder of a killed node, whose last transaction has the rows.
+fn killed_with_rows(fsync: Fsync) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = open_with(folder.path(), fsync);
+    durable(|done| stores.rise(1, "0.1.1", done)).unwrap();
+    let table = stores.state(GROUP).unwrap();
+    let value = [VALUE, &[0; 100]].concat();
+    for number in 0..ROWS {
+        table.write(&[Change::Put(&key(number), &value)]).unwrap();
+    }
+    // A snapshot beyond the log is synced with every kind of journal.
+    save_durably(&stores.log(GROUP).unwrap(), &*table, 1);
+    killed(folder.path())
+}
+
+/// Returns a copy of a folder, with a changed bit in its file.
+fn damaged(folder: &Path, at: usize) -> TempDir {
+    let copy = killed(folder);
+    let mut bytes = fs::read(copy.path().join(FILE)).unwrap();
+    bytes[at] ^= 0x40;
+    fs::write(copy.path().join(FILE), bytes).unwrap();
+    copy
+}
+
+fn positions(folder: &Path, pattern: &[u8]) -> Vec<usize> {
+    let bytes = fs::read(folder.join(FILE)).unwrap();
+    (0..bytes.len()).filter(|at| bytes[*at] == pattern[0] && bytes[*at..].starts_with(pattern)).collect()
+}
+
+/// Waits for the check in the background, and returns whether it has found damage.
+fn finds_damage(stores: &DiskStores) -> bool {
+    let scrub = stores.writer.scrub.lock().take();
+    scrub.expect("a check follows a crash").finish();
+    let Some(why) = stores.failure().now_or_never() else { return false };
+    assert!(matches!(why.get_ref().unwrap().downcast_ref(), Some(StoreError::Corrupted { .. })), "{why}");
+    true
+}
+
+#[test]
+fn a_start_after_a_loss_of_power_reads_no_more_of_a_large_file_than_of_a_small_one() {
+    let [small, large] = [200, 4_000].map(|rows| {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = FaultyDisk::default();
+        let stores = disk.open_at(folder.path(), 1);
+        let table = stores.state(GROUP).unwrap();
+        put(&*table, 0..rows, &[7; 2_000]);
+        save_durably(&stores.log(GROUP).unwrap(), &*table, 1);
+
+        // The second loss follows the start at once.
+        let again = disk.without_power(0);
+        let _stores = again.open(folder.path());
+        let third = again.without_power(0);
+        drop(third.open(folder.path()));
+        again.bytes_read().max(third.bytes_read())
+    });
+    assert!(large <= small * 3 / 2, "{large} bytes of the large file, and {small} of the small one");
+}
+
+#[test]
+fn a_damaged_row_does_not_delay_the_start_and_then_fails_the_store_without_being_used() {
+    for fsync in [Fsync::EveryCommit, Fsync::Never] {
+        let folder = killed_with_rows(fsync);
+        assert!(!finds_damage(&open_with(killed(folder.path()).path(), fsync)));
+
+        let rows = positions(folder.path(), VALUE);
+        let copy = damaged(folder.path(), rows[rows.len() / 2]);
+        assert!(finds_damage(&open_with(copy.path(), fsync)), "{fsync:?}");
+    }
+}
+
+#[test]
+fn a_damaged_key_is_found_in_a_row_and_in_an_inner_page() {
+    let folder = killed_with_rows(Fsync::EveryCommit);
+    // The last key of each page of rows also stands in the page above it.
+    let copies = (0..ROWS).map(|number| positions(folder.path(), &key(number))).find(|copies| copies.len() == 2);
+    for at in copies.expect("the rows take several pages") {
+        let copy = damaged(folder.path(), at + 1);
+        assert!(finds_damage(&open(copy.path())), "the key at {at}");
+    }
+}
+
+#[test]
+fn a_start_after_a_shutdown_checks_no_rows() {
+    let folder = killed_with_rows(Fsync::EveryCommit);
+    let stores = open(folder.path());
+    durable(|done| stores.log(GROUP)?.append(entries(1, 0..1), done)).unwrap();
+    drop(stores);
+    assert!(open(folder.path()).writer.scrub.lock().is_none());
+}
