@@ -114,7 +114,8 @@ pub trait LogStore: Send + Sync + 'static {
         true
     }
 
-    /// Returns the [sizes](LogEntry::bytes) of the stored entries whose index is in `range`, without reading a disk.
+    /// Returns the [sizes](LogEntry::bytes) of the stored entries whose index is in `range`. It reads a disk only for
+    /// entries that are not [in memory](Self::is_in_memory), and only the first time after the log was opened.
     #[doc(hidden)]
     fn sizes(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
         Ok(self.read(range, u64::MAX)?.iter().map(LogEntry::bytes).collect())

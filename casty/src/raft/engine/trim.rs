@@ -2,9 +2,12 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::Engine;
 use super::machine::ENTRY_BYTES;
@@ -14,6 +17,9 @@ use crate::storage::LogStore;
 
 /// The largest size of the entries that stay before a snapshot, in bytes.
 const KEPT_BYTES_MAX: u64 = 16 << 20;
+
+/// How long a group waits after its start until it reads its earlier entries. The node serves by then.
+const MEASURE_AFTER: Duration = Duration::from_secs(10);
 
 impl Engine {
     /// Trims the log after each snapshot, until the group stops. `snapshots` has the last index of the latest one. At the start,
@@ -25,14 +31,28 @@ impl Engine {
         kept: u64,
         mut surplus: Surplus,
     ) {
-        // Each later snapshot has waited for this itself, as long as the log had room.
-        if let Some(parent) = &self.parent {
-            tokio::select! {
-                biased;
-                () = parent.may_purge() => {}
-                _ = snapshots.changed() => {}
+        // A start skips most entries before the snapshot, and trimming needs their sizes.
+        let is_unmeasured = !log.is_in_memory(0);
+        let may_trim = async {
+            if is_unmeasured {
+                sleep(MEASURE_AFTER).await;
             }
+            // Each later snapshot has waited for this itself, as long as the log had room.
+            if let Some(parent) = &self.parent {
+                parent.may_purge().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = may_trim => {}
+            changed = snapshots.changed() => if changed.is_err() { return },
         }
+        if is_unmeasured {
+            let log = log.clone();
+            // A store that fails stops the group in another place.
+            drop(spawn_blocking(move || log.sizes(0..u64::MAX)).await);
+        }
+
         loop {
             let snapshot = *snapshots.borrow_and_update();
             // A store that fails stops the group in another place.

@@ -10,12 +10,17 @@ use crate::storage::{LogBounds, LogEntry, LogPosition};
 /// The memory that an entry takes besides its [bytes](LogEntry::bytes).
 const ENTRY_OVERHEAD: u64 = 96;
 
+/// Stands for the size of an entry that has not been read since the start.
+const UNREAD: u32 = u32::MAX;
+
 pub(super) struct CachedEntries {
     purged: Option<LogPosition>,
     /// The sizes of the evicted entries, which follow `purged`.
     evicted: VecDeque<u32>,
-    /// The first evicted entry of each term.
+    /// The first evicted entry of each term. The terms of the entries that the start has skipped may be missing.
     terms: Vec<LogPosition>,
+    /// No entry from this index on is [`UNREAD`].
+    unread_end: u64,
     /// The entries after the evicted ones.
     cached: VecDeque<LogEntry>,
     /// The disk has all entries before this index. Only those may be evicted.
@@ -32,11 +37,13 @@ pub(super) struct Mark {
 }
 
 impl CachedEntries {
-    pub(super) fn new(purged: Option<LogPosition>, charge: Charge) -> Self {
+    /// Begins with this many entries that are only on the disk. If there are any, the next entry has to be appended.
+    pub(super) fn new(purged: Option<LogPosition>, unread: u64, charge: Charge) -> Self {
         Self {
             purged,
-            evicted: VecDeque::new(),
+            evicted: vec![UNREAD; unread as usize].into(),
             terms: Vec::new(),
+            unread_end: purged.map_or(0, |purged| purged.index + 1) + unread,
             cached: VecDeque::new(),
             written: 0,
             truncations: 0,
@@ -104,7 +111,47 @@ impl CachedEntries {
         }
     }
 
-    /// Iterates over the sizes of the entries in a range.
+    /// Returns the next entries whose sizes a [read](Self::read) of this range needs, and that have not been read yet.
+    pub(super) fn unread(&self, range: &Range<u64>, bytes_max: u64) -> Option<Range<u64>> {
+        let range = range.start.max(self.first())..range.end.min(self.unread_end);
+        if range.is_empty() {
+            return None;
+        }
+
+        let mut bytes = 0;
+        for (index, size) in range.clone().zip(within(&self.evicted, self.first(), &range)) {
+            if *size == UNREAD {
+                return Some(index..range.end);
+            }
+            bytes += u64::from(*size);
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        None
+    }
+
+    /// Takes the sizes of the entries from `first` on, which were read at the time of a mark.
+    pub(super) fn set_sizes(&mut self, first: u64, sizes: &[u32], mark: Mark) {
+        if self.still_has(first, mark) {
+            let position = (first - self.first()) as usize;
+            for (known, size) in self.evicted.range_mut(position..).zip(sizes) {
+                *known = *size;
+            }
+        }
+    }
+
+    /// Returns whether the log has this entry, and its term is unknown.
+    pub(super) fn lacks_term_of(&self, index: u64) -> bool {
+        (self.first()..self.first_cached()).contains(&index) && self.terms.first().is_none_or(|term| index < term.index)
+    }
+
+    /// Takes the position of an entry that [lacks its term](Self::lacks_term_of), before the log is truncated after it.
+    pub(super) fn set_term(&mut self, last: LogPosition) {
+        self.terms.insert(0, last);
+    }
+
+    /// Iterates over the sizes of the entries in a range. None of them may be [unread](Self::unread).
     pub(super) fn sizes(&self, range: Range<u64>) -> impl Iterator<Item = u64> {
         let evicted = within(&self.evicted, self.first(), &range).map(|bytes| u64::from(*bytes));
         evicted.chain(within(&self.cached, self.first_cached(), &range).map(LogEntry::bytes))
@@ -137,7 +184,7 @@ impl CachedEntries {
             if self.terms.last().is_none_or(|last| last.term != entry.at.term) {
                 self.terms.push(entry.at);
             }
-            self.evicted.push_back(u32::try_from(entry.bytes()).unwrap_or(u32::MAX));
+            self.evicted.push_back(size_of_entry(entry));
             bytes -= memory_of(entry);
             count += 1;
         }
@@ -149,6 +196,7 @@ impl CachedEntries {
         self.remove_cached(next.saturating_sub(self.first_cached()) as usize..self.cached.len());
         self.evicted.truncate((next - self.first()) as usize);
         self.written = self.written.min(next);
+        self.unread_end = self.unread_end.min(next);
         self.truncations += 1;
         self.trim_terms();
     }
@@ -183,6 +231,10 @@ impl CachedEntries {
         let begun = self.terms.partition_point(|term| term.index <= evicted.start);
         self.terms.drain(..begun.saturating_sub(1));
     }
+}
+
+pub(super) fn size_of_entry(entry: &LogEntry) -> u32 {
+    entry.bytes().min(u64::from(UNREAD - 1)) as u32
 }
 
 fn memory_of(entry: &LogEntry) -> u64 {

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::cached_entries::{CachedEntries, Mark};
 use super::free_space::Space;
@@ -15,6 +15,12 @@ use super::work::Work;
 use super::writer::Writer;
 use crate::base::GroupId;
 use crate::storage::{Flushed, LogBounds, LogEntry, LogPosition, LogStore, SnapshotStore, Vote};
+
+/// A start reads entries before the snapshot of a group until they take `1 / LOADED_SHARE` of the memory of the logs.
+const LOADED_SHARE: u64 = 32;
+
+/// The size of the skipped entries that one transaction reads.
+const MEASURED_BYTES: u64 = 4 << 20;
 
 /// A log that the node's writer writes to the file. An entry stays in memory at least until it is written, and then as long as the
 /// [budget](super::memory) has room for it. Earlier entries are read from the file.
@@ -30,12 +36,15 @@ pub(super) struct DiskLog {
 impl DiskLog {
     /// Loads the log of a group from the file. The journal has none of its entries, because the removal of an earlier instance is a
     /// transaction.
+    ///
+    /// Most entries before the snapshot are skipped, because only a follower that lags or the archive needs them.
     pub(super) fn load(group: GroupId, writer: Arc<Writer>) -> io::Result<Self> {
         let memory = &writer.memory;
         let (stored, entries) = writer.read(|read| {
             let stored = tables::read_log_without_entries(read, group)?;
-            let mut entries = CachedEntries::new(stored.purged, memory.log_bytes.charge(0));
-            tables::visit_log(read, group, stored.purged, &mut |entry| {
+            let skipped = tables::skippable_entries(read, group, stored.purged, memory.budget.logs / LOADED_SHARE)?;
+            let mut entries = CachedEntries::new(stored.purged, skipped, memory.log_bytes.charge(0));
+            tables::visit_log(read, group, stored.purged, skipped, &mut |entry| {
                 let Ok(mark) = entries.append(&[entry]) else { unreachable!("the entries have no gap") };
                 entries.set_written(mark);
                 entries.evict_to(memory.budget.logs / 2);
@@ -46,6 +55,34 @@ impl DiskLog {
         let entries = memory.add_log(entries);
         let snapshots = Arc::new(DiskSnapshots::load(group, writer.clone())?);
         Ok(Self { group, entries, vote: stored.vote.into(), forgotten: stored.forgotten.into(), writer, snapshots })
+    }
+
+    /// Locks the entries, when the sizes that a read of this range needs are known. The start may have skipped some.
+    fn measured(&self, range: &Range<u64>, bytes_max: u64) -> io::Result<MutexGuard<'_, CachedEntries>> {
+        loop {
+            self.writer.check()?;
+            let entries = self.entries.lock();
+            let Some(unread) = entries.unread(range, bytes_max) else { return Ok(entries) };
+            let mark = entries.mark();
+            drop(entries);
+
+            let sizes = self.writer.read(|read| {
+                // A removal is noted before it is queued, so this transaction has none that is unknown here.
+                if !self.entries.lock().still_has(unread.start, mark) || self.snapshots.is_retired() {
+                    return Ok(Vec::new());
+                }
+                tables::read_sizes(read, self.group, &unread, bytes_max.min(MEASURED_BYTES))
+            })?;
+            self.check_not_retired()?;
+            self.entries.lock().set_sizes(unread.start, &sizes, mark);
+        }
+    }
+
+    fn check_not_retired(&self) -> io::Result<()> {
+        if self.snapshots.is_retired() {
+            return Err(io::Error::other("cannot read the log: the group was forgotten"));
+        }
+        Ok(())
     }
 
     /// Reads entries that were evicted at the time of `mark`. Returns `None` if some of them may have been removed since.
@@ -104,8 +141,7 @@ impl LogStore for DiskLog {
 
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<LogEntry>> {
         loop {
-            self.writer.check()?;
-            let entries = self.entries.lock();
+            let entries = self.measured(&range, bytes_max)?;
             let (evicted, cached) = entries.read(range.clone(), bytes_max);
             let mark = entries.mark();
             drop(entries);
@@ -116,9 +152,7 @@ impl LogStore for DiskLog {
                 all.extend(cached);
                 return Ok(all);
             }
-            if self.snapshots.is_retired() {
-                return Err(io::Error::other("cannot read the log: the group was forgotten"));
-            }
+            self.check_not_retired()?;
         }
     }
 
@@ -129,12 +163,19 @@ impl LogStore for DiskLog {
     }
 
     fn sizes(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
-        self.writer.check()?;
-        Ok(self.entries.lock().sizes(range).collect())
+        Ok(self.measured(&range, u64::MAX)?.sizes(range).collect())
     }
 
     fn truncate_after(&self, index: Option<u64>) -> io::Result<()> {
         self.writer.check()?;
+        // The bounds need the term of the new last entry, which the start may have skipped.
+        let skipped = index.filter(|index| self.entries.lock().lacks_term_of(*index));
+        if let Some(index) = skipped
+            && let Some(last) = self.read(index..index + 1, 0)?.pop()
+        {
+            self.entries.lock().set_term(last.at);
+        }
+
         self.entries.lock().truncate_after(index);
         self.writer.queue(Work::Truncate(self.group, index), None)
     }

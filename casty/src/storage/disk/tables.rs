@@ -7,6 +7,7 @@ use bytes::Bytes;
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, TableDefinition, WriteTransaction};
 
 use super::Identity;
+use super::cached_entries::size_of_entry;
 use super::checksum::Place;
 use super::rows::{self, Generation, ROWS};
 use crate::base::{BUCKETS, Buckets, GroupId, NodeId};
@@ -231,7 +232,7 @@ pub(super) fn check_groups(read: &ReadTransaction) -> Result<(), redb::Error> {
 
 pub(super) fn read_log(read: &ReadTransaction, group: GroupId) -> Result<StoredLog, redb::Error> {
     let mut log = read_log_without_entries(read, group)?;
-    visit_log(read, group, log.purged, &mut |entry| log.entries.push(entry))?;
+    visit_log(read, group, log.purged, 0, &mut |entry| log.entries.push(entry))?;
     Ok(log)
 }
 
@@ -244,15 +245,63 @@ pub(super) fn read_log_without_entries(read: &ReadTransaction, group: GroupId) -
     Ok(StoredLog { purged, entries: Vec::new(), vote, forgotten })
 }
 
-/// Passes all entries of a group to `visit`. Fails unless they follow `purged` without a gap.
+/// Returns how many entries of a group a start may skip. It reads those after the snapshot, and `bytes_min` before them.
+pub(super) fn skippable_entries(
+    read: &ReadTransaction,
+    group: GroupId,
+    purged: Option<LogPosition>,
+    bytes_min: u64,
+) -> Result<u64, redb::Error> {
+    let Some(place) = snapshot_place(read, group)? else { return Ok(0) };
+    let first = purged.map_or(0, |purged| purged.index + 1);
+    let mut bytes = 0;
+    for row in read.open_table(ENTRIES)?.range((group.0, 0)..=(group.0, place.through.index))?.rev() {
+        let (key, value) = row?;
+        let entry = entry(key.value(), value.value())?;
+        bytes += entry.bytes();
+        if bytes >= bytes_min {
+            return Ok(entry.at.index.saturating_sub(first));
+        }
+    }
+    Ok(0)
+}
+
+/// Returns the sizes of the first entries in a range, up to the one that reaches `bytes_max`. Fails if one is missing.
+pub(super) fn read_sizes(
+    read: &ReadTransaction,
+    group: GroupId,
+    range: &Range<u64>,
+    bytes_max: u64,
+) -> Result<Vec<u32>, redb::Error> {
+    let mut rows = read.open_table(ENTRIES)?.range((group.0, range.start)..(group.0, range.end))?;
+    let mut sizes = Vec::new();
+    let mut bytes = 0;
+    for index in range.clone() {
+        let row = rows.next().transpose()?.filter(|(key, _)| key.value() == (group.0, index));
+        let (key, value) = row.ok_or_else(|| missing_entry(group, index))?;
+        let entry = entry(key.value(), value.value())?;
+        sizes.push(size_of_entry(&entry));
+        bytes += entry.bytes();
+        if bytes >= bytes_max {
+            break;
+        }
+    }
+    Ok(sizes)
+}
+
+/// Passes the entries of a group to `visit`, except for the `skipped` first ones. Fails unless they follow `purged`
+/// without a gap.
 pub(super) fn visit_log(
     read: &ReadTransaction,
     group: GroupId,
     purged: Option<LogPosition>,
+    skipped: u64,
     visit: &mut dyn FnMut(LogEntry),
 ) -> Result<(), redb::Error> {
-    let first = purged.map_or(0, |purged| purged.index + 1);
-    for (next, row) in (first..).zip(read.open_table(ENTRIES)?.range((group.0, 0)..=(group.0, u64::MAX))?) {
+    let first = purged.map_or(0, |purged| purged.index + 1) + skipped;
+    // An entry before the beginning of the log is damage too.
+    let from = if skipped == 0 { 0 } else { first };
+    for (next, row) in (first..).zip(read.open_table(ENTRIES)?.range((group.0, from)..=(group.0, u64::MAX))?) {
         let (key, value) = row?;
         if key.value().1 != next {
             return Err(missing_entry(group, next));

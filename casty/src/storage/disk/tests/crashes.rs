@@ -10,9 +10,9 @@ use super::super::file::FILE;
 use super::disk::FaultyDisk;
 use super::rows::{put, save_durably};
 use super::unsynced::{killed, open_with};
-use super::{GROUP, open};
+use super::{GROUP, at, open, snapshot};
 use crate::storage::suite::{durable, entries};
-use crate::storage::{Change, DiskStores, Fsync, StoreError, Stores};
+use crate::storage::{Change, DiskStores, Fsync, LogEntry, Payload, StoreError, Stores};
 
 const ROWS: u16 = 600;
 
@@ -112,4 +112,45 @@ fn a_start_after_a_shutdown_checks_no_rows() {
     durable(|done| stores.log(GROUP)?.append(entries(1, 0..1), done)).unwrap();
     drop(stores);
     assert!(open(folder.path()).writer.scrub.lock().is_none());
+}
+
+/// Returns a disk whose log has this many entries of 10 kB, with a snapshot before the last ten.
+fn disk_with_log(folder: &Path, count: u64) -> FaultyDisk {
+    let disk = FaultyDisk::default();
+    let log = disk.open_at(folder, 1).log(GROUP).unwrap();
+    let entry = |index: u64| {
+        let command = [VALUE, &index.to_be_bytes(), &[0; 10_000]].concat();
+        LogEntry { at: at(index), payload: Payload::Command(command.into()) }
+    };
+    durable(|done| log.append((0..count).map(entry).collect(), done)).unwrap();
+    durable(|done| log.snapshots().unwrap().save(snapshot(count - 11, 10), None, done)).unwrap();
+    disk.without_power(0)
+}
+
+#[test]
+fn a_start_reads_no_more_of_a_long_log_than_of_a_short_one_and_the_skipped_entries_are_still_there() {
+    let [short, long] = [150, 1_000].map(|count| {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = disk_with_log(folder.path(), count);
+        let log = disk.open(folder.path()).log(GROUP).unwrap();
+        // Consensus looks at single entries, to find where each term begins.
+        assert_eq!(log.read(0..1, u64::MAX).unwrap()[0].at, at(0));
+        let bytes_read = disk.bytes_read();
+
+        assert_eq!(log.read(1..u64::MAX, 25_000).unwrap().len(), 3);
+        assert_eq!(log.sizes(0..u64::MAX).unwrap().len() as u64, count);
+        bytes_read
+    });
+    assert!(long <= short * 3 / 2, "{long} bytes of the long log, and {short} of the short one");
+}
+
+#[test]
+fn a_damaged_entry_that_the_start_has_skipped_fails_the_store_when_the_log_is_measured() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = disk_with_log(folder.path(), 200);
+    disk.damage(&[VALUE, &5_u64.to_be_bytes()].concat());
+    let stores = disk.open(folder.path());
+    let why = stores.log(GROUP).unwrap().sizes(0..u64::MAX).unwrap_err();
+    assert!(why.to_string().contains("entry 5 in the log"), "{why}");
+    assert!(stores.failure().now_or_never().is_some());
 }

@@ -189,6 +189,16 @@ impl FaultyDisk {
         self.0.state.lock().full_at_sync = full;
     }
 
+    /// Changes a bit wherever the store's file has this pattern.
+    pub(super) fn damage(&self, pattern: &[u8]) {
+        let bytes = &mut self.0.state.lock().files[STORE].bytes;
+        for at in 0..bytes.len() {
+            if bytes[at] == pattern[0] && bytes[at..].starts_with(pattern) {
+                bytes[at] ^= 1;
+            }
+        }
+    }
+
     pub(super) fn bytes_read(&self) -> usize {
         self.0.state.lock().bytes_read
     }

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::disk::FaultyDisk;
 use super::rows::{put, save_durably};
-use super::{GROUP, identity};
+use super::{GROUP, identity, snapshot};
 use crate::base::{GroupId, Level};
 use crate::storage::suite::{durable, entries};
 use crate::storage::{DiskSettings, DiskStores, Fsync, LogPosition, LogStore, MemoryBudget, MemoryLog, Stores};
@@ -27,9 +27,9 @@ fn a_log_that_exceeds_its_memory_reads_like_one_in_memory() {
         let mut rng = StdRng::seed_from_u64(budget);
         let mut term = 1;
         let mut reads_of_disk = 0;
-        for _ in 0..3 {
+        for round in 0..30 {
             let log = open_within(folder.path(), fsync, budget).log(GROUP).unwrap();
-            for _ in 0..150 {
+            for _ in 0..15 {
                 let bounds = model.bounds().unwrap();
                 let first = bounds.purged.map_or(0, |purged| purged.index + 1);
                 let next = bounds.last.map_or(0, |last| last.index + 1);
@@ -50,8 +50,12 @@ fn a_log_that_exceeds_its_memory_reads_like_one_in_memory() {
                 let bytes_max = rng.random_range(0..1_000);
                 reads_of_disk += usize::from(!log.is_in_memory(range.start));
                 assert_eq!(log.bounds().unwrap(), model.bounds().unwrap());
-                assert_eq!(log.sizes(range.clone()).unwrap(), model.sizes(range.clone()).unwrap());
-                assert_eq!(log.read(range.clone(), bytes_max).unwrap(), model.read(range, bytes_max).unwrap());
+                assert_eq!(log.read(range.clone(), bytes_max).unwrap(), model.read(range.clone(), bytes_max).unwrap());
+                assert_eq!(log.sizes(range.clone()).unwrap(), model.sizes(range).unwrap());
+            }
+            // The next start skips the entries before the snapshot.
+            if let Some(last) = model.bounds().unwrap().last.filter(|_| round >= 5) {
+                durable(|done| log.snapshots().unwrap().save(snapshot(last.index, 10), None, done)).unwrap();
             }
         }
         assert!(reads_of_disk > 50, "{reads_of_disk}");
