@@ -10,9 +10,9 @@ use crate::base::{NodeKey, StableMap};
 pub(crate) struct Zones(StableMap<NodeKey, String>);
 
 impl Zones {
-    /// Records the zone of a node. It never changes.
+    /// Records the zone of a node. A node with a `data_dir` may restart with another one.
     pub(crate) fn learn(&mut self, node: NodeKey, zone: &str) {
-        self.0.entry(node).or_insert_with(|| zone.to_owned());
+        zone.clone_into(self.0.entry(node).or_default());
     }
 
     /// Forgets all nodes except these.
@@ -48,6 +48,14 @@ impl Zones {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_can_get_a_zone_in_a_rolling_restart() {
+        let mut zones = Zones::default();
+        zones.learn(NodeKey(1), "");
+        zones.learn(NodeKey(1), "a");
+        assert_eq!(zones.of(NodeKey(1)), "a");
+    }
 
     #[test]
     fn no_zone_has_a_majority_of_the_votes_if_that_is_possible() {

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use casty::monitor::{FindingKind, Health, Status};
 use casty_tests::bank::{Account, Deposit};
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
+use casty_tests::health::{finding_about, has, health_with};
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_survives_the_loss_of_its_largest_zone() {
@@ -36,4 +38,26 @@ async fn a_cluster_survives_the_loss_of_its_largest_zone() {
     for number in 0..40 {
         assert_eq!(of(number).deposit(Deposit { amount: 1 }).await, Ok(number + 1));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_status_names_a_zone_whose_loss_would_stop_a_group_until_a_third_zone_has_a_node() {
+    let mut cluster = Cluster::empty().await;
+    let add = async |cluster: &mut Cluster, number, zone| {
+        let seed = cluster.live().next().map_or("127.0.0.1:1".to_owned(), |(_, node)| node.address());
+        cluster.add(node(config(number, 3).seeds([seed]).zone(zone)).await);
+    };
+    for (number, zone) in [(1, "a"), (2, "a"), (3, "b")] {
+        add(&mut cluster, number, zone).await;
+    }
+    let first = cluster.node(0);
+    ready(first).await;
+
+    finding_about(first, Status::Ok, FindingKind::ZoneHasMajority, &["zone `a`"]).await;
+    let health = first.monitor().cluster().await.health.clone();
+    assert_eq!(health.findings.iter().filter(|finding| finding.kind == FindingKind::ZoneHasMajority).count(), 1);
+
+    add(&mut cluster, 4, "c").await;
+    let is_safe = |health: &Health| health.status == Status::Ok && !has(health, FindingKind::ZoneHasMajority);
+    health_with(cluster.node(0), is_safe).await;
 }

@@ -71,6 +71,8 @@ pub enum FindingKind {
     TooFewReplicas,
     /// Groups move to other nodes.
     GroupsMoving,
+    /// A group would lose its majority if one zone failed.
+    ZoneHasMajority,
     /// Splits have left many groups for each node.
     TooManyGroups,
     /// Some nodes do not start a state machine that needs them.

@@ -72,8 +72,11 @@ impl Surveyor {
                 survey.recover = self.queries.own().recover_command(&member.addr);
             }
         }
-        let address = |node: &NodeKey| Some((*node, self.watches.history.last_member(*node)?.addr));
-        survey.addresses = topology.nodes().keys().filter_map(address).collect_tree();
+        for &node in topology.nodes().keys() {
+            let Some(member) = self.watches.history.last_member(node) else { continue };
+            survey.zones.extend(member.zone().map(|zone| (node, zone.to_owned())));
+            survey.addresses.insert(node, member.addr);
+        }
 
         survey.set_versions(self.entity_types.with_versions(), self.reconciler.unfit());
         let stuck = self.stuck.last();

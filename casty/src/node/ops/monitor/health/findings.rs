@@ -58,6 +58,7 @@ impl Survey<'_> {
         findings.extend(Self::stuck_work(stuck));
         findings.extend(self.filling_disks());
         findings.extend(self.moves());
+        findings.extend(self.zone_findings());
         findings.extend(self.many_groups());
         findings.extend(self.silent_nodes());
         findings.extend(self.releases());

@@ -14,6 +14,7 @@ pub(super) mod secrets;
 mod slow_links;
 pub(super) mod survey;
 mod troubles;
+mod zones;
 
 use self::survey::{Standing, Survey};
 use super::view::Health;

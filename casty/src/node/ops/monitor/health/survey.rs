@@ -31,6 +31,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) returned: BTreeSet<NodeKey>,
     /// The last known address of each node.
     pub(crate) addresses: BTreeMap<NodeKey, String>,
+    /// The last known zone of each node that has one.
+    pub(crate) zones: BTreeMap<NodeKey, String>,
     /// The entity types with several versions.
     pub(super) versions: Vec<Versions>,
     /// The nodes that have said that they should not lead.
@@ -183,6 +185,7 @@ impl<'a> Survey<'a> {
             unused,
             returned: BTreeSet::new(),
             addresses: BTreeMap::new(),
+            zones: BTreeMap::new(),
             versions: Vec::new(),
             unfit: BTreeSet::new(),
             controls: Vec::new(),
