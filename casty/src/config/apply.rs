@@ -12,6 +12,7 @@ use super::reading::Reading;
 use super::{parse, spelling};
 use crate::client::ClientConfig;
 use crate::entity::Acknowledge;
+use crate::net::wire::AVOID_LEADING_KEY;
 use crate::net::{Discovery, DnsDiscovery, Tls, TlsError};
 use crate::node::{ConfigError, Durability, NodeConfig};
 use crate::storage::Fsync;
@@ -74,6 +75,11 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
     config.observer = keys.observer.unwrap_or(config.observer);
     config.holds_reminders = keys.hold_reminders.unwrap_or(config.holds_reminders);
     config.labels.roles = keys.roles.map_or(config.labels.roles, |roles| roles.into_iter().collect());
+    match keys.avoid_leading {
+        Some(true) => config = config.avoid_leading(),
+        Some(false) => drop(config.labels.metadata.remove(AVOID_LEADING_KEY)),
+        None => {}
+    }
     config.tls = tls(reading, config.tls);
     config.discovery = discovery(reading).or(config.discovery);
 

@@ -67,6 +67,7 @@ keys! {
     archive_machine_role: bool,
     observer: bool,
     zone: Name,
+    avoid_leading: bool,
     build: Name,
     roles: Vec<String>,
     secret: String,

@@ -71,13 +71,15 @@ pub(crate) struct Work {
     pub(crate) failed_unasked: u64,
 }
 
-/// How much a node should lead, because of its build. The best rank is the lowest.
+/// How much a node should lead, because of its build or its settings. The best rank is the lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
     Canary,
     Proven,
     /// It leads only if no other voter can.
     Unproven,
+    /// It has the setting `avoid_leading`. Even an unproven build leads before it.
+    Avoiding,
 }
 
 impl Controls {

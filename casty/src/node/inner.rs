@@ -224,8 +224,10 @@ impl Inner {
         let clients = self.gateway.origins();
         self.replicas.origins().announce(self.core.me(), self.core.router().origin(), clients.clone());
         let leading = self.replicas.regions().all().iter().flat_map(|region| region.announced()).collect();
-        let unfit =
-            self.programs.prefers_other_leader() || self.replicas.cannot_serve() || self.core.readiness().is_stopping();
+        let unfit = self.programs.prefers_other_leader()
+            || self.replicas.cannot_serve()
+            || self.core.readiness().is_stopping()
+            || self.reconciler.avoids_leading_beside_older();
         let cluster_id = self.core.links().cluster_id();
         Announcement { cluster_id, leading, unfit, clients, ..self.core.router().announcement() }
     }

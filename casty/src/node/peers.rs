@@ -58,6 +58,8 @@ pub(crate) enum Capability {
     Notices,
     /// Several chunks of a snapshot at a time.
     ChunkWindows,
+    /// The metadata of a node that avoids leading.
+    AvoidedLeaders,
 }
 
 impl Capability {
@@ -70,7 +72,7 @@ impl Capability {
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
-            Notices | ChunkWindows => 4,
+            Notices | ChunkWindows | AvoidedLeaders => 4,
         }
     }
 }

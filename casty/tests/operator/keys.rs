@@ -28,6 +28,7 @@ archive_every = "5s"
 data_dir = "data"
 observer = true
 zone = "a"
+avoid_leading = true
 build = "1.4.2"
 roles = ["web", "batch"]
 secret_file = "FOLDER/secret"
@@ -116,6 +117,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .data_dir("data")
         .observer()
         .zone("a")
+        .avoid_leading()
         .build("1.4.2")
         .role("web")
         .role("batch")

@@ -14,6 +14,9 @@ pub const NAME_BYTES_MAX: usize = 255;
 /// The metadata key of a node's zone.
 pub(crate) const ZONE_KEY: &str = "casty.zone";
 
+/// The metadata key of a node that leads only if no other one can.
+pub(crate) const AVOID_LEADING_KEY: &str = "casty.avoid_leading";
+
 /// One incarnation of a node, with its address and its role in the cluster.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "WireMember", into = "WireMember")]
@@ -88,6 +91,11 @@ impl Member {
     /// Returns the zone of the node, set with [`NodeConfig::zone`](crate::cluster::NodeConfig::zone).
     pub fn zone(&self) -> Option<&str> {
         self.metadata(ZONE_KEY)
+    }
+
+    /// Returns whether the node leads only if no other one can.
+    pub(crate) fn avoids_leading(&self) -> bool {
+        self.metadata(AVOID_LEADING_KEY).is_some()
     }
 
     /// Returns all metadata of the node, ordered by key.

@@ -19,5 +19,5 @@ pub(crate) use handshake::{
 pub use handshake::{SECRET_BYTES_MIN, Secret};
 pub use kind::Kind;
 pub(crate) use labels::Labels;
-pub(crate) use member::ZONE_KEY;
+pub(crate) use member::{AVOID_LEADING_KEY, ZONE_KEY};
 pub use member::{Member, NAME_BYTES_MAX, Role};

@@ -162,7 +162,7 @@ impl HandOver {
         let able = planned.into_iter().chain(roster.voters.iter().copied()).filter(can_lead);
         // An older program is better than an election. It may even be unfit only because of this node.
         let serves = |node: &NodeKey| self.replicas.entity_types().programs().serves(*node);
-        let rank = |node: &NodeKey| self.replicas.entity_types().steering().rank(*node, Some(group.id()));
+        let rank = |node: &NodeKey| self.reconciler.rank(*node, group.id());
         let preference = |node: &NodeKey| (unfit.contains(node), rank(node), self.replicas.has_slow_link_to(*node));
         able.filter(|node| !unfit.contains(node) || serves(node)).min_by_key(preference)
     }

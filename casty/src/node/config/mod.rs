@@ -25,7 +25,7 @@ use crate::base::NodeId;
 use crate::entity::Choices;
 use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};
 use crate::net::wire::Access;
-use crate::net::wire::ZONE_KEY;
+use crate::net::wire::{AVOID_LEADING_KEY, ZONE_KEY};
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
 use crate::storage::archive::Archive;
@@ -337,6 +337,15 @@ impl NodeConfig {
     /// key `casty.zone`.
     pub fn zone(self, zone: impl Into<String>) -> Self {
         self.metadata(ZONE_KEY, zone)
+    }
+
+    /// Keeps leaders off this node, unless no other replica can lead. The node still stores its replicas and votes.
+    ///
+    /// Set it on a node that is far from the others, such as the third node in another region. Entities run on the
+    /// leader of their group, so every call would otherwise cross that distance twice. It counts as
+    /// [`metadata`](Self::metadata) with the key `casty.avoid_leading`.
+    pub fn avoid_leading(self) -> Self {
+        self.metadata(AVOID_LEADING_KEY, "true")
     }
 
     /// Sets how long a node may be unreachable before the cluster removes it and rebuilds its replicas on other nodes.

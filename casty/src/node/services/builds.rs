@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use twox_hash::XxHash3_64;
 
 use crate::base::{GroupId, Level, line};
-use crate::entity::controls::{Controls, Rank};
+use crate::entity::controls::Controls;
 use crate::entity::{EntityTypes, Steering};
 use crate::net::Role;
 use crate::node::cluster::meta::{Command, Topology};
@@ -65,7 +65,6 @@ pub(crate) async fn follow(core: Arc<Core>, types: EntityTypes, proposals: Arc<P
     let mut news = steering.watch();
     let mut agreed = core.watch_topology();
     loop {
-        core.host().set_reluctant(steering.rank(core.me(), Some(GroupId::META)) == Rank::Unproven);
         if !types.programs().are_mixed() {
             steering.set_passed_on(false);
         }

@@ -3,5 +3,6 @@
 mod delays;
 mod elections;
 mod log;
+mod regions;
 mod round_trips;
 mod slow_links;

@@ -49,8 +49,9 @@ struct Move {
 impl<'a> Balance<'a> {
     pub(super) fn new(view: View<'a>) -> Self {
         let layout = view.layout;
-        let staying = layout.nodes.values().filter(|status| **status != NodeStatus::Leaving).count();
-        let fair = view.led.values().sum::<f64>() / staying.max(1) as f64;
+        let staying = layout.nodes.iter().filter(|(_, status)| **status != NodeStatus::Leaving);
+        let leading = staying.filter(|(node, _)| layout.should_lead(**node)).count();
+        let fair = view.led.values().sum::<f64>() / leading.max(1) as f64;
         let free = layout
             .data()
             .filter(|(_, at)| at.is_settled() && !at.replicas.is_empty())
@@ -113,7 +114,7 @@ impl<'a> Balance<'a> {
     /// Moves a leadership to the lightest of its followers.
     fn hand_over(&self, group: usize) -> Option<Move> {
         let replicas = &self.free[group].1.replicas;
-        let followers = replicas[1..].iter().copied().filter(|node| self.is_available(*node));
+        let followers = replicas[1..].iter().copied().filter(|node| self.may_lead(*node));
         let to = followers.min_by(|a, b| self.led(*a).total_cmp(&self.led(*b)))?;
         let gain = self.gain(self.weight(group), replicas[0], to)?;
         Some(Move {
@@ -183,6 +184,14 @@ impl<'a> Balance<'a> {
 
     /// Returns the gain of moving a leadership of this weight, if it is worth a move.
     fn gain(&self, weight: f64, from: NodeKey, to: NodeKey) -> Option<f64> {
+        if !self.may_lead(to) {
+            return None;
+        }
+        if !self.view.layout.should_lead(from) {
+            // Any move is a gain, and the heaviest groups move first.
+            return Some(weight * self.fair);
+        }
+
         let (from, to) = (self.led(from), self.led(to));
         let margin = if self.is_far_off(from, to) { SMALL_GAIN } else { CLEAR_GAIN };
         (from - to >= margin * weight).then_some(weight * (from - to - weight))
@@ -194,7 +203,7 @@ impl<'a> Balance<'a> {
 
     /// Splits the heaviest group of the heaviest nodes, one for each node that needs a part.
     fn splits(&self) -> Vec<(GroupId, u8)> {
-        let loads = || self.available().map(|node| self.led(node));
+        let loads = || self.available().filter(|node| self.may_lead(*node)).map(|node| self.led(node));
         let lightest = loads().fold(f64::MAX, f64::min);
         // By node: its load, and the weight, the id and the bucket to split at of its heaviest group that would help.
         let mut candidates = StableMap::<NodeKey, (f64, f64, GroupId, u8)>::default();
@@ -249,6 +258,10 @@ impl<'a> Balance<'a> {
 
     fn is_available(&self, node: NodeKey) -> bool {
         self.view.status(node) == NodeStatus::Available
+    }
+
+    fn may_lead(&self, node: NodeKey) -> bool {
+        self.is_available(node) && self.view.layout.should_lead(node)
     }
 
     fn led(&self, node: NodeKey) -> f64 {

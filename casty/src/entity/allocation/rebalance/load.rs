@@ -1,5 +1,7 @@
 //! The weights of the data groups.
 
+use std::collections::BTreeSet;
+
 use crate::base::{BUCKETS, Buckets, GroupId, NodeKey, StableMap};
 
 /// Until the first split, each family counts as this many entities more. So a few entities move no groups.
@@ -16,6 +18,8 @@ pub(crate) struct Load {
     /// The known leaders. They send the copies.
     pub(crate) leaders: StableMap<GroupId, NodeKey>,
     pub(crate) may_split: bool,
+    /// The nodes that lead only if no other one can. They have no share of the leaderships.
+    pub(crate) avoiding: BTreeSet<NodeKey>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -57,6 +57,12 @@ impl Layout<'_> {
         self.machines.get(&group).is_none_or(|nodes| nodes.contains(&node))
     }
 
+    /// Returns whether a node has a share of the leaderships. If all nodes avoid leading, all have one.
+    fn should_lead(&self, node: NodeKey) -> bool {
+        let avoids = |node: &NodeKey| self.load.avoiding.contains(node);
+        !avoids(&node) || self.nodes.keys().all(avoids)
+    }
+
     /// Returns how many nodes should vote in a group.
     fn votes(&self, group: GroupId) -> usize {
         if self.is_data(group) {

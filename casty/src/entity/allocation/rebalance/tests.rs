@@ -372,3 +372,17 @@ fn only_a_spare_takes_the_replicas_of_an_unreachable_node_and_it_takes_no_others
         }
     }
 }
+
+#[test]
+fn a_node_that_avoids_leading_keeps_its_replicas_and_leads_only_if_all_nodes_avoid_it() {
+    let nodes = nodes(0..3);
+    for (avoiding, expected) in [(0..1, [0, 6, 6]), (0..2, [0, 0, 12]), (0..3, [4, 4, 4])] {
+        let mut placements = initial_placements(&keys(&nodes), 12, 3);
+        let load = Load { avoiding: avoiding.map(NodeKey).collect(), ..Load::default() };
+        settle_with(&load, &mut placements, &nodes);
+
+        let led = loads(&placements, |placement| placement.replicas[..1].to_vec());
+        assert_eq!([0, 1, 2].map(|node| led.get(&NodeKey(node)).copied().unwrap_or(0)), expected);
+        assert!(placements.values().all(|placement| placement.replicas.len() == 3));
+    }
+}

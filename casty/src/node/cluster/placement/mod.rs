@@ -105,6 +105,8 @@ struct UnderWay {
     leads_since: Option<Instant>,
     /// The zones of the nodes. Every node remembers them, because it may have to replace replicas on unreachable nodes.
     zones: Zones,
+    /// The nodes that avoid leading. They are remembered in the same way.
+    avoiding: BTreeSet<NodeKey>,
     /// The progress towards the next level. A new leader of the meta group starts from the beginning.
     rise: Rise,
 }
@@ -151,6 +153,25 @@ impl Reconciler {
     /// Returns the zones of the nodes.
     pub(crate) fn zones(&self) -> Zones {
         self.under_way.lock().zones.clone()
+    }
+
+    /// Returns how much a node should lead a group.
+    pub(crate) fn rank(&self, node: NodeKey, group: GroupId) -> Rank {
+        match self.replicas.entity_types().steering().rank(node, Some(group)) {
+            // An operator has chosen this node for the group.
+            Rank::Canary => Rank::Canary,
+            _ if self.under_way.lock().avoiding.contains(&node) => Rank::Avoiding,
+            rank => rank,
+        }
+    }
+
+    /// Returns whether this node avoids leading beside a node of an earlier release. That one does not know the setting,
+    /// and would hand the groups back unless this node counts as unfit.
+    pub(crate) fn avoids_leading_beside_older(&self) -> bool {
+        let links = self.core.links();
+        let is_older = |node| links.reaches(node) && !links.supports(node, Capability::AvoidedLeaders);
+        let avoids = self.under_way.lock().avoiding.contains(&self.core.me());
+        avoids && links.members().iter().any(|member| member.key != self.core.me() && is_older(member.key))
     }
 
     /// Records that a node has closed its files to releases that cannot read this level.
@@ -235,9 +256,17 @@ impl Reconciler {
         }
         under_way.splits.expire(now);
         under_way.zones.keep(|node| topology.nodes().contains_key(&node));
+        under_way.avoiding.retain(|node| topology.nodes().contains_key(node) && !reachable.contains(node));
         for member in members.iter().filter(|member| topology.nodes().contains_key(&member.key)) {
             under_way.zones.learn(member.key, member.zone().unwrap_or_default());
+            if member.avoids_leading() {
+                under_way.avoiding.insert(member.key);
+            }
         }
+        drop(under_way);
+
+        let rank = self.rank(self.core.me(), GroupId::META);
+        self.core.host().set_reluctant(rank >= Rank::Unproven);
     }
 
     /// Runs `work` in another task, unless the group has a step in progress. Returns whether it does.
@@ -277,12 +306,14 @@ impl Reconciler {
         let silent_after = SILENT_AFTER.min(self.remove_after / 4);
         let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
         let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
+        let avoids = self.rank(self.core.me(), id) == Rank::Avoiding;
         let may_lead = |node| {
             if node == self.core.me() {
                 return !is_unfit;
             }
-            // An unfit leader takes a successor behind a slow link too, because all its own links may be slow.
-            !unfit.contains(&node) && (is_unfit || !self.replicas.has_slow_link_to(node))
+            // An unfit or distant leader takes a successor behind a slow link too, because all its own links may be slow.
+            let is_distant = avoids && self.rank(node, id) != Rank::Avoiding;
+            !unfit.contains(&node) && (is_unfit || is_distant || !self.replicas.has_slow_link_to(node))
         };
         let types = self.replicas.entity_types();
         let rank_of = |node| types.steering().rank(node, Some(id));
@@ -291,7 +322,8 @@ impl Reconciler {
             unfit.contains(node) && types.programs().serves(*node) && rank_of(*node) < rank_of(self.core.me())
         };
         let is_needed = wanted.voters.iter().any(lacks_program);
-        let rank = |node| if node == self.core.me() && is_needed { Rank::Canary } else { rank_of(node) };
+        let rank =
+            |node| if node == self.core.me() && is_needed && !avoids { Rank::Canary } else { self.rank(node, id) };
         let view = next::View {
             me: self.core.me(),
             reaches: &reaches,
@@ -430,7 +462,7 @@ impl Reconciler {
             reachable,
             absent,
             zones,
-            load: Load { entities: self.loads.entities(), leaders, may_split },
+            load: Load { entities: self.loads.entities(), leaders, may_split, avoiding: under_way.avoiding.clone() },
             now,
         };
         let mut commands = plan(topology, &view, self.remove_after);

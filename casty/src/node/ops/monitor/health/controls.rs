@@ -19,7 +19,7 @@ impl Survey<'_> {
         for (&node, entry) in self.topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica) {
             let Some(build) = steering.build_of(node) else { continue };
             match steering.rank(node, None) {
-                Rank::Proven => {}
+                Rank::Proven | Rank::Avoiding => {}
                 Rank::Unproven => unproven.entry(build).or_default().push(node),
                 Rank::Canary => findings.push(Finding::new(
 FindingKind::Canary,
