@@ -100,6 +100,13 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app: shop }
+      # So must the loss of a zone. Remove this if your machines have no zones.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels: { app: shop }
       containers:
         - name: shop
           image: registry.example.org/shop:1
@@ -111,6 +118,10 @@ spec:
             - name: POD
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            # From 1.35 on, Kubernetes copies this label from the machine to the pod. Before, the node has no zone.
+            - name: CASTY_ZONE
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" }
             - { name: CASTY_CLUSTER_NAME, value: shop }
             - { name: CASTY_NODE_ID, value: $(POD) }
             - { name: CASTY_BIND, value: "0.0.0.0:8001" }

@@ -156,6 +156,7 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "NOTIFY_SOCKET": str(work / "notify"),
                 "CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml"),
                 "CASTY_NODE_ID": f"node-{index}",
+                "CASTY_ZONE": f"zone-{index}",
                 "CASTY_BIND": nodes[index],
                 "CASTY_ADVERTISE": nodes[index],
                 "CASTY_SEEDS": ",".join(nodes),

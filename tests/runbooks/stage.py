@@ -98,6 +98,7 @@ class Stage:
         # The page that adds a node begins with a copy of the settings of node-1.
         if machine in FOUNDERS:
             settings = settings.replace('= "node-1', f'= "{machine}')
+            settings = settings.replace("zone-1", machine.replace("node", "zone"))
         (root / "etc/shop/shop.toml").write_text(self.translate(settings, machine))
 
     def translate(self, text: str, machine: str = "any") -> str:

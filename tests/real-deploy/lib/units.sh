@@ -49,7 +49,7 @@ prepare_machines() {
 
 install_node() {
     follow "node-$1" deploy/README.md systemd 1 || return
-    on "$1" "sed -i -E '/^(node_id|advertise)/s/node-1/node-$1/' /etc/shop/shop.toml"
+    on "$1" "sed -i -E '/^(node_id|advertise)/s/node-1/node-$1/; s/zone-1/zone-$1/' /etc/shop/shop.toml"
     # A busy machine delays the heartbeats of programs that are not optimised.
     set_key "$1" 'election_timeout = "1.5s"'
     set_key "$1" 'link_timeout = "6s"'
