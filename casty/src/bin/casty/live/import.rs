@@ -103,13 +103,22 @@ impl Imported {
     }
 
     fn list(&mut self, diff: EntityDiff) {
-        self.new += u64::from(diff.before == Before::Missing);
+        self.new += u64::from(is_new(&diff));
         if self.listed >= SHOWN_CHANGES_MAX {
             self.unlisted += 1;
             return;
         }
         self.listed += 1 + diff.values.len();
         self.diffs.get_or_insert_default().push(diff);
+    }
+
+    /// Only counts the diffs that the question at a terminal would not show.
+    fn keep_asked_diffs(&mut self) {
+        let Some(diffs) = &mut self.diffs else { return };
+        diffs.sort_by_key(is_new);
+        self.unlisted += diffs.len().saturating_sub(ASKED_ENTITIES) as u64;
+        diffs.truncate(ASKED_ENTITIES);
+        self.listed = diffs.iter().map(|diff| 1 + diff.values.len()).sum();
     }
 
     fn lines(&self) -> String {
@@ -139,8 +148,7 @@ impl Imported {
     /// Returns the diffs of the first entities, and their sum. A node of release 0.1.2 sends only the sum.
     fn diff(&self, entities_max: usize) -> String {
         let mut diffs: Vec<_> = self.diffs.iter().flatten().collect();
-        // Only stored entities can lose data.
-        diffs.sort_by_key(|diff| diff.before == Before::Missing);
+        diffs.sort_by_key(|diff| is_new(diff));
         let mut text: String = diffs.iter().take(entities_max).map(|it| diff::describe(it)).collect();
         let further = self.unlisted + diffs.len().saturating_sub(entities_max) as u64;
         if further > 0 {
@@ -168,6 +176,11 @@ impl Imported {
         }
         format!("These are hidden, and keep their stored values: {}.\n", names(&self.kept))
     }
+}
+
+/// Stored entities are shown before new ones, because only they can lose data.
+fn is_new(diff: &EntityDiff) -> bool {
+    diff.before == Before::Missing
 }
 
 fn names(fields: &BTreeSet<String>) -> String {
@@ -204,7 +217,8 @@ fn import_file(admin: &Admin, options: &Options) -> Result<Imported, Failure> {
     if !metadata.is_file() {
         return import_pipe(admin, options, &mut file);
     }
-    let checked = Pass::new(admin, Mode::Check).send(&mut file, Some(metadata.len()))?;
+    let mode = if options.dry_run { Mode::DryRun } else { Mode::Check };
+    let checked = Pass::new(admin, mode).send(&mut file, Some(metadata.len()))?;
     checked.warn();
     if options.dry_run {
         return Ok(checked);
@@ -218,7 +232,7 @@ fn import_file(admin: &Admin, options: &Options) -> Result<Imported, Failure> {
 
 /// Checks and imports the lines of an input that can be read only once.
 fn import_pipe(admin: &Admin, options: &Options, input: &mut dyn BufRead) -> Result<Imported, Failure> {
-    let mode = if options.dry_run { Mode::Check } else { Mode::CheckAndWrite };
+    let mode = if options.dry_run { Mode::DryRun } else { Mode::CheckAndWrite };
     let imported = Pass::new(admin, mode).send(input, None)?;
     imported.warn();
     Ok(imported)
@@ -226,11 +240,20 @@ fn import_pipe(admin: &Admin, options: &Options, input: &mut dyn BufRead) -> Res
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
+    /// Checks the lines, and keeps their diffs for the report.
+    DryRun,
+    /// Checks the lines before they are written.
     Check,
     /// The lines have been checked.
     Write,
     /// Each entity is written when all its lines are checked.
     CheckAndWrite,
+}
+
+impl Mode {
+    fn writes(self) -> bool {
+        matches!(self, Self::Write | Self::CheckAndWrite)
+    }
 }
 
 /// One reading of the input.
@@ -280,15 +303,15 @@ impl<'a> Pass<'a> {
             Err(error) => Err(Exit::Usage.because(format_args!("cannot read the lines: {error}"))),
         };
         match sent {
-            Ok(()) if self.mode == Mode::Check => Ok(self.checked),
-            Ok(()) => Ok(self.written),
+            Ok(()) if self.mode.writes() => Ok(self.written),
+            Ok(()) => Ok(self.checked),
             Err(failure) => Err(Failure { text: format!("{} ({})", failure.text, self.changes()), ..failure }),
         }
     }
 
     fn send_parts(&mut self, mut parts: Parts<'_>, size: Option<u64>) -> Result<(), Failure> {
         let progress = self.admin.progress();
-        let verb = if self.mode == Mode::Check { "checked" } else { "imported" };
+        let verb = if self.mode.writes() { "imported" } else { "checked" };
         let mut bytes = 0;
         // An empty input is sent too, so that a wrong token or URL does not pass.
         let mut next = Some(parts.next()?.unwrap_or_else(|| Part::empty(1)));
@@ -296,7 +319,7 @@ impl<'a> Pass<'a> {
             let lines = part.first_line - 1 + part.lines;
             bytes += part.text.len() as u64;
             match self.mode {
-                Mode::Check => self.check(&part)?,
+                Mode::DryRun | Mode::Check => self.check(&part)?,
                 Mode::Write => self.write(&part)?,
                 Mode::CheckAndWrite => {
                     self.check(&part)?;
@@ -338,6 +361,9 @@ impl<'a> Pass<'a> {
             }
         }
         self.checked.add(checked);
+        if self.mode != Mode::DryRun {
+            self.checked.keep_asked_diffs();
+        }
         // A node sees only one part.
         match self.checked.first_loose_entry {
             Some(line) if self.checked.maps_with_len > 0 => Err(refused(ImportError::loose_entry(line))),
@@ -413,5 +439,29 @@ impl<'a> Pass<'a> {
                 "the lines before {next} are imported, with {written}, and some later ones may be; the import can be repeated"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn part(before: Before, entities: usize) -> Imported {
+        let mut diff = EntityDiff::default();
+        diff.before = before;
+        Imported { diffs: Some(vec![diff; entities]), ..Imported::default() }
+    }
+
+    #[test]
+    fn an_import_keeps_only_the_diffs_of_its_question_and_asks_the_same_question() {
+        let (mut all, mut asked) = (Imported::default(), Imported::default());
+        for (before, entities) in [(Before::Missing, 2_000), (Before::Stored, 3), (Before::Missing, 2_000)] {
+            all.add(part(before, entities));
+            asked.add(part(before, entities));
+            asked.keep_asked_diffs();
+            assert_eq!(asked.diffs.iter().flatten().count(), ASKED_ENTITIES);
+        }
+        assert_eq!(asked.diffs.iter().flatten().filter(|diff| !is_new(diff)).count(), 3);
+        assert_eq!(asked.diff(ASKED_ENTITIES), all.diff(ASKED_ENTITIES));
     }
 }
