@@ -24,8 +24,8 @@ struct Row {
     known: Option<f64>,
     unit: Unit,
     load: Load,
-    /// Without a number, the cluster begins with one group.
-    groups: Option<usize>,
+    /// The number of data groups. Without this setting, a busy machine would split the only one.
+    groups: usize,
     calls: usize,
     /// How many times slower the clock runs. With a normal clock, timers would be most of the work under valgrind.
     slowed: i64,
@@ -47,7 +47,7 @@ const WRITE: Row = Row {
     known: Some(23_000.0),
     unit: Unit::Instructions,
     load: WRITES,
-    groups: None,
+    groups: 1,
     calls: 8_000,
     slowed: 50,
 };
@@ -230,23 +230,22 @@ const ROWS: [Row; 34] = [
         load: Load { call: Call::Delivered { has_json: true }, ..WRITES },
         ..WRITE
     },
-    Row { name: "instructions of a changed element, 3 groups", known: Some(568_800.0), groups: Some(3), ..ELEMENT },
-    Row { name: "instructions of a write with a key, 3 groups", known: Some(64_500.0), groups: Some(3), ..KEYED },
-    Row { name: "instructions of a write and its post, 3 groups", known: Some(118_000.0), groups: Some(3), ..POST },
-    Row { name: "instructions of a flow's first calls, 3 groups", known: Some(354_400.0), groups: Some(3), ..FLOW },
-    Row { name: "instructions of a look-up, 3 groups", known: Some(151_800.0), groups: Some(3), ..LOOK_UP },
-    Row { name: "instructions of a look-up, 12 groups", known: Some(374_800.0), groups: Some(12), ..LOOK_UP },
+    Row { name: "instructions of a changed element, 3 groups", known: Some(568_800.0), groups: 3, ..ELEMENT },
+    Row { name: "instructions of a write with a key, 3 groups", known: Some(64_500.0), groups: 3, ..KEYED },
+    Row { name: "instructions of a write and its post, 3 groups", known: Some(118_000.0), groups: 3, ..POST },
+    Row { name: "instructions of a flow's first calls, 3 groups", known: Some(354_400.0), groups: 3, ..FLOW },
+    Row { name: "instructions of a look-up, 3 groups", known: Some(151_800.0), groups: 3, ..LOOK_UP },
+    Row { name: "instructions of a look-up, 12 groups", known: Some(374_800.0), groups: 12, ..LOOK_UP },
     Row {
         name: "instructions of a look-up on 3 nodes",
         known: Some(102_900.0),
-        groups: Some(1),
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
     },
     Row {
         name: "instructions of a look-up on 3 nodes, 12 groups",
         known: Some(420_800.0),
-        groups: Some(12),
+        groups: 12,
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
     },
@@ -317,7 +316,7 @@ fn count(number: usize, row: &Row) -> Result<f64, BoxError> {
 pub fn measure(number: usize) -> Result<(), BoxError> {
     let Row { unit, load, groups, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
     on_one_thread(async move {
-        let cluster = Cluster::start_with(load, groups).await?;
+        let cluster = Cluster::start_with(load, Some(groups)).await?;
         probe::slow_down_clock(slowed);
         if unit == Unit::Heap {
             let heap = probe::heap(cluster.create()).await?;
@@ -330,6 +329,12 @@ pub fn measure(number: usize) -> Result<(), BoxError> {
             println!("{}", probe::heap(cluster.run(calls)).await?.allocations as f64 / calls as f64);
             return Ok(());
         }
-        probe::profile(cluster.run(calls / 8), cluster.run(calls)).await
+        probe::profile(cluster.run(calls / 8), cluster.run(calls)).await?;
+
+        let counted = cluster.nodes()[0].placements().len() - 1;
+        if counted != groups {
+            return Err(format!("the count is of {counted} groups instead of {groups}, because one has split").into());
+        }
+        Ok(())
     })
 }
