@@ -5,6 +5,7 @@
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
 //! - `cargo run --release -- data` prints the counts of maps and indexes in the same way. They take longer.
 //! - `cargo run --release -- disk [GROUPS]` writes 5 GB into maps, and prints the memory of the node.
+//! - `cargo run --release -- restart [GROUPS]` kills a node with 500 MB and with 5 GB, and fails if its start reads too much.
 //! - `cargo run --release -- appends` prints the times of appends to maps on disks.
 //! - `cargo run --release -- import` prints the processor time of an import.
 //! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
@@ -26,6 +27,7 @@ mod load;
 mod mirror;
 mod probe;
 mod reminders;
+mod restart;
 mod store;
 
 use std::env;
@@ -34,7 +36,7 @@ use casty::prelude::BoxError;
 
 const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `data`, `disk [GROUPS]`, `import`, \
     `flows`, `growth`, `listing`, `mirror`, \
-    `mirror-copy DATABASE`, `mirror-lag DATABASE` or `reminders`";
+    `mirror-copy DATABASE`, `mirror-lag DATABASE`, `reminders` or `restart [GROUPS]`";
 
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -53,6 +55,12 @@ fn main() -> Result<(), BoxError> {
         ["mirror-copy", database] => mirror::copies(database),
         ["mirror-lag", database] => mirror::lag(database),
         ["reminders"] => reminders::report(),
+        ["restart"] => restart::report(1),
+        ["restart", groups] => restart::report(groups.parse()?),
+        [restart::FILL, groups, megabytes, folder] => {
+            restart::fill(groups.parse()?, megabytes.parse()?, folder.as_ref())
+        }
+        [restart::MEASURE, folder] => restart::measure(folder.as_ref()),
         [archive::RESTORE, folder, first] => archive::restore(folder.as_ref(), first.parse()?),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),

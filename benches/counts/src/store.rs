@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::growth::status_bytes;
 
 #[persistent(maps(lines))]
-struct Journal {
+pub struct Journal {
     lines: Map<u64, String>,
 }
 
@@ -22,7 +22,7 @@ impl Journal {
     }
 
     #[message]
-    fn append(&mut self, lines: usize, bytes: usize) {
+    pub fn append(&mut self, lines: usize, bytes: usize) {
         for _ in 0..lines {
             self.lines.push("x".repeat(bytes));
         }
