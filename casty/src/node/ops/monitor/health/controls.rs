@@ -21,12 +21,12 @@ impl Survey<'_> {
             match steering.rank(node, None) {
                 Rank::Proven | Rank::Avoiding => {}
                 Rank::Unproven => unproven.entry(build).or_default().push(node),
-                Rank::Canary => findings.push(Finding::new(
-FindingKind::Canary,
-Status::Ok,
-format!("{} is the canary of the build {}.", label(&entry.id), label(&build)),
-"In a deploy, run `casty canary check`, and then `accept` or `stop`. In a rollback, restart the other nodes.",
-)),
+                Rank::Canary => {
+                    let text = format!("{} is the canary of the build {}.", label(&entry.id), label(&build));
+                    let remedy = "In a deploy, run `casty canary check`, and then `accept` or `stop`. In a rollback, \
+                                  restart the other nodes.";
+                    findings.push(Finding::new(FindingKind::Canary, Status::Ok, text, remedy));
+                }
             }
         }
 
