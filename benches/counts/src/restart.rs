@@ -75,7 +75,8 @@ pub async fn measure(folder: &Path) -> Result<(), BoxError> {
     for entity in 0..ENTITIES {
         journals.entity(entity.to_string()).append(1, 100).await?;
     }
-    let (read, took) = (io_bytes("rchar: ")? / 1e6, began.elapsed().as_secs_f64());
+    let read = io_bytes("rchar: ")? / 1e6;
+    let took = began.elapsed().as_secs_f64();
     let groups = node.placements().len() - 1;
 
     let mut written = Vec::new();

@@ -137,8 +137,10 @@ impl Mesh {
         let Some(assembly) = open.as_mut().filter(fits) else { return Some(Response::MustRestart) };
         if chunk.number < assembly.next {
             // The leader sends this chunk again because our response was lost.
-            let installed = assembly.installed.clone().filter(|_| matches!(chunk.part, Part::End { .. }));
-            return Some(installed.map_or(Response::Taken, Response::Installed));
+            return Some(match (&chunk.part, &assembly.installed) {
+                (Part::End { .. }, Some(installed)) => Response::Installed(installed.clone()),
+                _ => Response::Taken,
+            });
         }
         if chunk.number != assembly.next {
             return Some(Response::MustRestart);

@@ -90,6 +90,9 @@ fn check_step(read: &ReadTransaction, after: Option<&RowAddress>) -> Result<Opti
         previous = Some(address);
     }
 
-    let is_full = found.iter().map(rows::size_of_row).sum::<usize>() >= STEP_BYTES;
-    Ok(found.pop().filter(|_| is_full).map(|(last, _)| last))
+    // Only the last step finds less than it has asked for.
+    if found.iter().map(rows::size_of_row).sum::<usize>() < STEP_BYTES {
+        return Ok(None);
+    }
+    Ok(found.pop().map(|(last, _)| last))
 }

@@ -454,7 +454,8 @@ mod tests {
 
     #[test]
     fn an_import_keeps_only_the_diffs_of_its_question_and_asks_the_same_question() {
-        let (mut all, mut asked) = (Imported::default(), Imported::default());
+        let mut all = Imported::default();
+        let mut asked = Imported::default();
         for (before, entities) in [(Before::Missing, 2_000), (Before::Stored, 3), (Before::Missing, 2_000)] {
             all.add(part(before, entities));
             asked.add(part(before, entities));

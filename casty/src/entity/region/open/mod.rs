@@ -226,7 +226,9 @@ impl OpenRegion {
             match stored.next(key) {
                 Some(Step::Save(save)) => ready.saves.push(save),
                 Some(Step::Saved(reads)) => {
-                    reads.into_iter().for_each(|read| self.reads.push(read, 0, self.log.proposed()))
+                    for read in reads {
+                        self.reads.push(read, 0, self.log.proposed());
+                    }
                 }
                 Some(Step::Failed(why)) => self.stop_unsaved(now, key, &why, ready),
                 None => {}

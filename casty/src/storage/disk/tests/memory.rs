@@ -54,7 +54,9 @@ fn a_log_that_exceeds_its_memory_reads_like_one_in_memory() {
                 assert_eq!(log.sizes(range.clone()).unwrap(), model.sizes(range).unwrap());
             }
             // The next start skips the entries before the snapshot.
-            if let Some(last) = model.bounds().unwrap().last.filter(|_| round >= 5) {
+            if round >= 5
+                && let Some(last) = model.bounds().unwrap().last
+            {
                 durable(|done| log.snapshots().unwrap().save(snapshot(last.index, 10), None, done)).unwrap();
             }
         }
