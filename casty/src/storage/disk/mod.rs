@@ -8,6 +8,7 @@ mod cluster_file;
 mod commits;
 mod copies;
 mod current_rows;
+mod cursor;
 mod delayed_sync;
 mod error;
 mod file;

@@ -3,9 +3,10 @@
 use std::ops::{Bound, RangeInclusive};
 
 use bytes::Bytes;
-use redb::{AccessGuard, Range, ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
+use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
+use super::cursor::{Cursor, Row, check_gap_before, key_after};
 use crate::base::{Buckets, Direction, GroupId, RangeScan};
 use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
@@ -16,8 +17,8 @@ pub(super) const ROWS: TableDefinition<'_, RowKey, RowValue> = TableDefinition::
 /// The first byte of a preserved row that existed. The preserved value of a row that did not exist is empty.
 const EXISTS: u8 = 1;
 
-type RowKey = (u16, u32, &'static [u8]);
-type RowValue = (u64, &'static [u8]);
+pub(super) type RowKey = (u16, u32, &'static [u8]);
+pub(super) type RowValue = (u64, &'static [u8]);
 
 /// All groups.
 pub(super) const ALL: RangeInclusive<GroupId> = GroupId(0)..=GroupId(u16::MAX);
@@ -51,24 +52,31 @@ pub(super) struct Generation {
 }
 
 impl Generation {
-    fn key(self, key: &[u8]) -> (u16, u32, &[u8]) {
+    pub(super) fn key(self, key: &[u8]) -> (u16, u32, &[u8]) {
         (self.group.0, self.number, key)
     }
 
     /// Returns the key after all rows of the generation.
-    fn end(self) -> (u16, u32, &'static [u8]) {
+    pub(super) fn end(self) -> (u16, u32, &'static [u8]) {
         // The number cannot overflow: see `Writer::new_generation`.
         (self.group.0, self.number.saturating_add(1), &[])
     }
 }
 
 pub(super) fn get(view: &RowsView, of: Generation, key: &[u8]) -> Result<Option<Bytes>, redb::Error> {
-    let Some(row) = view.get(of.key(key))? else { return Ok(None) };
+    let Some(row) = view.get(of.key(key))? else {
+        // A damaged inner page may have led the search to the end of the leaf before the row.
+        return Ok(check_gap_before(view, of.key(key))?.map(|row| Bytes::copy_from_slice(row.value())));
+    };
     Ok(Some(Bytes::copy_from_slice(value(of, key, row.value())?)))
 }
 
 /// Checks a row and returns its value.
-fn value<'a>(of: Generation, key: &[u8], (checksum, value): (u64, &'a [u8])) -> Result<&'a [u8], StorageError> {
+pub(super) fn value<'a>(
+    of: Generation,
+    key: &[u8],
+    (checksum, value): (u64, &'a [u8]),
+) -> Result<&'a [u8], StorageError> {
     Place::Row(of, key).check(checksum, &[], value)?;
     Ok(value)
 }
@@ -82,18 +90,27 @@ pub(super) fn read_after(
     after: Option<&[u8]>,
     bytes_max: usize,
 ) -> Result<(RowBatchBuilder, Option<Vec<u8>>), redb::Error> {
-    let (mut now, mut before) = (Cursor::after(view, of, after)?, Cursor::after(view, preserved, after)?);
+    let first = after.map_or_else(Vec::new, key_after);
+    let mut now = Cursor::up_from(view, of, &first)?;
+    let mut before = Cursor::up_from(view, preserved, &first)?;
+    now.advance()?;
+    before.advance()?;
+
     let mut batch = RowBatch::builder();
-    while let Some(key) = now.key().into_iter().chain(before.key()).min().map(<[u8]>::to_vec) {
-        match (before.take(&key)?, now.take(&key)?) {
-            _ if !owns(buckets, &key) => {}
-            (Some(was), _) => {
-                if let Some(value) = value(preserved, &key, was.value())?.strip_prefix(&[EXISTS]) {
-                    batch.push(&key, value)?;
-                }
+    while let Some(key) = now.row().into_iter().chain(before.row()).map(Row::key).min().map(<[u8]>::to_vec) {
+        let has_key = |row: &&Row| row.key() == key;
+        let value = match before.row().filter(has_key) {
+            Some(was) => was.value().strip_prefix(&[EXISTS]),
+            None => now.row().map(Row::value),
+        };
+        if let Some(value) = value.filter(|_| owns(buckets, &key)) {
+            batch.push(&key, value)?;
+        }
+
+        for cursor in [&mut now, &mut before] {
+            if cursor.row().filter(has_key).is_some() {
+                cursor.advance()?;
             }
-            (None, Some(row)) => batch.push(&key, value(of, &key, row.value())?)?,
-            (None, None) => {}
         }
         if batch.bytes() >= bytes_max {
             return Ok((batch, Some(key)));
@@ -129,47 +146,17 @@ pub(super) fn size_of_row(((_, key), value): &AddressedRow) -> usize {
     key.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
-/// A position in the rows of a generation.
-struct Cursor {
-    rows: Range<'static, RowKey, RowValue>,
-    next: Option<(AccessGuard<'static, RowKey>, AccessGuard<'static, RowValue>)>,
-}
-
-impl Cursor {
-    /// Returns a cursor before the first row after a key.
-    fn after(view: &RowsView, of: Generation, key: Option<&[u8]>) -> Result<Self, StorageError> {
-        let first = key.map_or(Bound::Included(of.key(&[])), |key| Bound::Excluded(of.key(key)));
-        let mut rows = view.range((first, Bound::Excluded(of.end())))?;
-        let next = rows.next().transpose()?;
-        Ok(Self { rows, next })
-    }
-
-    /// Returns the key of the next row.
-    fn key(&self) -> Option<&[u8]> {
-        self.next.as_ref().map(|(key, _)| key.value().2)
-    }
-
-    /// Returns the value of the next row and moves on, if the row has this key.
-    fn take(&mut self, key: &[u8]) -> Result<Option<AccessGuard<'static, RowValue>>, StorageError> {
-        if self.key() != Some(key) {
-            return Ok(None);
-        }
-        let row = std::mem::replace(&mut self.next, self.rows.next().transpose()?);
-        Ok(row.map(|(_, row)| row))
-    }
-}
-
 /// Calls `show` for each row of some buckets, in the order of the keys.
 pub(super) fn each(
     read: &ReadTransaction,
     (of, buckets): (Generation, Buckets),
     mut show: impl FnMut(&[u8], &[u8]),
 ) -> Result<(), redb::Error> {
-    for row in read.open_table(ROWS)?.range(of.key(&[])..of.end())? {
-        let (key, row) = row?;
-        let (_, _, key) = key.value();
-        if owns(buckets, key) {
-            show(key, value(of, key, row.value())?);
+    let view = read.open_table(ROWS)?;
+    let mut cursor = Cursor::up_from(&view, of, &[])?;
+    while let Some(row) = cursor.advance()? {
+        if owns(buckets, row.key()) {
+            show(row.key(), row.value());
         }
     }
     Ok(())
@@ -183,19 +170,16 @@ pub(super) fn scan(
     has_changed: &dyn Fn(&[u8]) -> bool,
 ) -> Result<(), redb::Error> {
     let mut bytes = 0;
-    for row in view.range(of.key(scan.start())..of.end())? {
-        let (key, row) = row?;
-        let ((_, _, key), row) = (key.value(), row.value());
-        if !scan.covers(key) {
-            break;
-        }
+    let mut cursor = Cursor::up_from(view, of, scan.start())?;
+    while let Some(row) = cursor.advance_if(|key| scan.covers(key))? {
+        let key = row.key();
         if bytes >= SCAN_BYTES {
             scan.end_before(key);
             break;
         }
-        bytes += key.len() + row.1.len();
+        bytes += key.len() + row.value().len();
         if !has_changed(key) {
-            scan.offer(key, value(of, key, row)?);
+            scan.offer(key, row.value());
         }
     }
     Ok(())
@@ -211,13 +195,12 @@ pub(super) fn range(
     if span.is_empty() {
         return Ok(());
     }
-    let end = span.until.as_deref().map_or(of.end(), |until| of.key(until));
-    let mut rows = view.range(of.key(&span.from)..end)?;
-    while let Some(row) = if scan.direction() == Direction::Up { rows.next() } else { rows.next_back() } {
-        let (key, row) = row?;
-        let (_, _, key) = key.value();
-        let value = owns(buckets, key).then(|| value(of, key, row.value())).transpose()?;
-        if !scan.offer(key, value) {
+    let mut cursor = match scan.direction() {
+        Direction::Up => Cursor::up_from(view, of, &span.from)?,
+        Direction::Down => Cursor::down_from(view, of, span.until.as_deref())?,
+    };
+    while let Some(row) = cursor.advance_if(|key| span.contains(key))? {
+        if !scan.offer(row.key(), owns(buckets, row.key()).then(|| row.value())) {
             break;
         }
     }
@@ -231,11 +214,15 @@ pub(super) fn generations(
 ) -> Result<Vec<Generation>, StorageError> {
     let (mut found, mut from) = (Vec::new(), (groups.start().0, 0));
     while let Some(row) = rows.range((from.0, from.1, &[][..])..)?.next() {
-        let (group, number, _) = row?.0.value();
+        let (key, row) = row?;
+        let (group, number, key) = key.value();
+        let of = Generation { group: GroupId(group), number };
+        // A damaged key would name a generation without an owner, and its sweep would remove the row.
+        value(of, key, row.value())?;
         if group > groups.end().0 {
             break;
         }
-        found.push(Generation { group: GroupId(group), number });
+        found.push(of);
         from = (group, number.saturating_add(1));
     }
     Ok(found)
@@ -303,11 +290,13 @@ pub(super) fn sweep_end(
 ) -> Result<Option<Vec<u8>>, StorageError> {
     let mut bytes = 0;
     for row in rows.range(of.key(from)..of.end())? {
-        let (key, value) = row?;
+        let (key, row) = row?;
+        let (_, _, key) = key.value();
         if bytes >= SWEEP_BYTES {
-            return Ok(Some(key.value().2.to_vec()));
+            return Ok(Some(key.to_vec()));
         }
-        bytes += key.value().2.len() + value.value().1.len();
+        // A row with a damaged key may only seem to have no owner.
+        bytes += key.len() + value(of, key, row.value())?.len();
     }
     Ok(None)
 }

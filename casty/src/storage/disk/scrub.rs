@@ -1,7 +1,6 @@
 //! Checks all rows in the background, after a start that follows a crash.
 //!
-//! A read verifies the checksum of the row that it finds. But it misses a row whose key is damaged, or to which a
-//! damaged page of the tree no longer leads.
+//! Reads find the same damage, but only in the rows that somebody asks for. By then, the other replicas may be damaged too.
 
 use std::io;
 use std::sync::Arc;

@@ -61,6 +61,8 @@ fn fill(folder: &Path) {
     durable(|done| log.save_vote(vote, done)).unwrap();
     let rows: Vec<_> = (0..ROWS).map(|key| ([key; 9], value(6, 100))).collect();
     state.write(&rows.iter().map(|(key, value)| Change::Put(key, value)).collect::<Vec<_>>()).unwrap();
+    // A start verifies the first row, so this one has no pattern.
+    state.write(&[Change::Put(&[0], b"first")]).unwrap();
     let through = LogPosition { term: number(7), index: 5 };
     // The head is stored in several parts.
     let snapshot = StoredSnapshot { through, meta: value(8, 20).into(), head: value(9, 1_500_000).into() };
@@ -196,7 +198,7 @@ fn a_changed_row_is_an_error_and_fails_the_store() {
     fs::write(folder.path().join(FILE), bytes).unwrap();
     let stores = open(folder.path());
     let (log, state) = (stores.log(GROUP).unwrap(), stores.state(GROUP).unwrap());
-    assert_eq!(state.get(b"another").unwrap(), None, "the damage is not detected yet");
+    assert!(log.bounds().is_ok(), "the damage is not detected yet");
     let why = state.get(&[7; 9]).unwrap_err();
     assert!(why.to_string().contains("the row") && why.to_string().contains("of group 1"), "{why}");
     assert!(log.bounds().is_err() && state.get(b"another").is_err(), "the store has failed");

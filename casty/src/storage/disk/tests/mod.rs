@@ -4,6 +4,7 @@ mod crashes;
 mod damage;
 mod disk;
 mod faults;
+mod hidden_rows;
 mod memory;
 mod moments;
 mod opening;
