@@ -73,6 +73,13 @@ pub struct Vote {
     pub committed: bool,
 }
 
+impl Vote {
+    /// Returns whether both votes are for the same node in the same term.
+    pub(crate) fn is_for_same(self, other: Self) -> bool {
+        self.term == other.term && self.node == other.node
+    }
+}
+
 /// How far a log was purged, and where it ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogBounds {
@@ -128,7 +135,7 @@ pub trait LogStore: Send + Sync + 'static {
     /// that this node never received. The next entry then has the index after `through`.
     fn purge(&self, through: LogPosition) -> io::Result<()>;
 
-    /// Replaces the vote.
+    /// Replaces the vote. If it only marks the last one as committed, a restart may find it without that mark.
     fn save_vote(&self, vote: Vote, done: Flushed) -> io::Result<()>;
 
     /// Returns the last saved vote.

@@ -14,7 +14,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, Membership, OptionalSend};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::core::Core;
 use super::layout;
@@ -23,6 +23,7 @@ use super::transfers::Transfers;
 use super::types::{
     Command, EngineVote, Entry, LogId, SnapshotMeta, TypeConfig, engine_vote, log_id, position, stored_vote,
 };
+use super::votes::VoteSaves;
 use crate::base::{CollectTree, NodeKey};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, Vote, durably};
 
@@ -51,7 +52,9 @@ impl Unflushed {
 
 #[derive(Clone)]
 pub(super) struct LogAdapter {
+    me: NodeKey,
     store: Arc<dyn LogStore>,
+    pub(super) votes: VoteSaves,
     unflushed: Unflushed,
     transfers: Arc<Transfers>,
     /// The core that uses this log, once it runs.
@@ -60,8 +63,8 @@ pub(super) struct LogAdapter {
 
 impl LogAdapter {
     /// Creates the log of the replica that sends its state through `transfers`.
-    pub(super) fn new(store: Arc<dyn LogStore>, unflushed: Unflushed, transfers: Arc<Transfers>) -> Self {
-        Self { store, unflushed, transfers, core: Arc::default() }
+    pub(super) fn new(me: NodeKey, store: Arc<dyn LogStore>, unflushed: Unflushed, transfers: Arc<Transfers>) -> Self {
+        Self { me, store, votes: VoteSaves::default(), unflushed, transfers, core: Arc::default() }
     }
 
     /// Returns the place for the handle to the core that uses this log.
@@ -197,10 +200,15 @@ impl RaftLogStorage<TypeConfig> for LogAdapter {
     }
 
     async fn save_vote(&mut self, vote: &EngineVote) -> io::Result<()> {
-        let begun = Instant::now();
-        self.wait(durably(|done| self.store.save_vote(stored_vote(vote), done))).await?;
-        self.core.get().inspect(|core| core.voted(begun.elapsed()));
-        Ok(())
+        let vote = stored_vote(vote);
+        self.wait(self.votes.finished()).await?;
+        self.votes.begin(&*self.store, vote)?;
+
+        // A candidate asks the voters while its own vote is saved. `Client::vote` counts no answer before that.
+        if vote.node == self.me.0 && !vote.committed {
+            return Ok(());
+        }
+        self.wait(self.votes.finished()).await
     }
 
     async fn append<I>(&mut self, entries: I, done: IOFlushed<TypeConfig>) -> io::Result<()>

@@ -75,7 +75,7 @@ impl OpenGroup {
 
     /// Returns whether this node supports a new election: it has space for its vote, and the last election is over.
     pub(super) fn may_elect(&self) -> bool {
-        !self.log.has_no_space() && !self.core.settles()
+        !self.log.has_no_space() && !self.core.votes.settles()
     }
 
     /// Returns whether this node takes a message of a leader.
@@ -85,7 +85,8 @@ impl OpenGroup {
 
     /// Returns whether the log has no space for what this heartbeat changes: the vote, if it comes from a new leader.
     pub(super) fn lacks_space_for(&self, heartbeat: &AppendRequest) -> bool {
-        let is_known = || matches!(self.log.vote(), Ok(Some(vote)) if vote == stored_vote(&heartbeat.vote));
+        let sender = stored_vote(&heartbeat.vote);
+        let is_known = || matches!(self.log.vote(), Ok(Some(vote)) if vote.is_for_same(sender));
         self.log.has_no_space() && !is_known()
     }
 

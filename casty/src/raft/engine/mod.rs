@@ -31,6 +31,7 @@ mod take_over;
 mod transfers;
 mod trim;
 mod types;
+mod votes;
 mod window;
 mod wire;
 mod witnesses;
@@ -120,8 +121,9 @@ impl Engine {
         let config = config::config(group, settings, may_elect)?;
         let (compacted, snapshots) = watch::channel(saved);
         let machine = machine::MachineAdapter::new(replica.clone(), settings, snapshot_due.clone(), compacted);
-        let log_adapter = log::LogAdapter::new(log.clone(), mesh.unflushed.clone(), replica.transfers.clone());
+        let log_adapter = log::LogAdapter::new(me, log.clone(), mesh.unflushed.clone(), replica.transfers.clone());
         let core_of_log = log_adapter.core();
+        let votes = log_adapter.votes.clone();
         let network = network::Network { mesh: mesh.clone(), group };
         let raft = quiet(Raft::new(me.0, config, network, log_adapter, machine))
             .await
@@ -129,7 +131,7 @@ impl Engine {
         // A node that has voted for nobody has granted no lease.
         let votes_from =
             vote.filter(|vote| vote.node != take_over::NOBODY).map(|_| Instant::now() + settings.election_max);
-        let core = Core::new(raft);
+        let core = Core::new(raft, votes);
         core_of_log.get_or_init(|| core.clone());
         let forgotten = Forgotten::new(forgotten);
         let history = Arc::new(History::new(vote.map_or(0, |vote| vote.term), applied));

@@ -109,13 +109,24 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: VoteRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        if self.route.mesh.stands_in_for(self.route.to, self.route.group) {
-            return Ok(stand_in::grant(request));
+        let Route { mesh, to, group, .. } = &self.route;
+        let response = if mesh.stands_in_for(*to, *group) {
+            stand_in::grant(request)
+        } else {
+            match self.ask(Request::Vote(request), VOTE_WAIT).await? {
+                Response::Vote(response) => response,
+                _ => return self.unexpected_response(),
+            }
+        };
+
+        // The library has counted this node's own vote already. If a crash lost it, the node could vote again in this term.
+        if response.vote_granted {
+            let core = mesh.open_group(*group).ok_or_else(|| unreachable(*to, "the group is closed"))?.core;
+            let Some(Ok(())) = core.unless_closed(core.votes.finished()).await else {
+                return Err(unreachable(*to, "this node cannot save its own vote"));
+            };
         }
-        match self.ask(Request::Vote(request), VOTE_WAIT).await? {
-            Response::Vote(response) => Ok(response),
-            _ => self.unexpected_response(),
-        }
+        Ok(response)
     }
 
     async fn pre_vote(

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, command, key};
+use super::cluster::{Cluster, GROUP, command, key};
 use super::disk::DiskLog;
 use crate::raft::{LeaderId, RaftSettings};
-use crate::storage::LogStore;
+use crate::storage::{DiskStores, Identity, LogStore, SimulatedDisk, Stores, Vote, durably};
 
 #[tokio::test(start_paused = true)]
 async fn voters_with_slow_disks_elect_one_stable_leader() {
@@ -23,6 +23,53 @@ async fn voters_with_slow_disks_elect_one_stable_leader() {
         let elected = elected.unwrap_or_else(|_| panic!("{disks:?}: no leader after {:?}", begun.elapsed()));
         stays(cluster, elected, disks).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_waits_for_one_vote_and_one_entry() {
+    const SYNC: Duration = Duration::from_millis(40);
+    let disks: [SimulatedDisk; 3] = Default::default();
+    let mut stores: Vec<DiskStores> = Vec::new();
+    for disk in &disks {
+        let opened = disk.open(&Identity { node: "node".into(), cluster: "test".to_owned() }).unwrap();
+        durably(|done| opened.rise(1, "0.1.1", done)).await.unwrap();
+        stores.push(opened);
+    }
+    let logs = stores.iter().map(|stores| stores.log(GROUP).unwrap()).collect();
+    let cluster = Cluster::on(logs, RaftSettings::default(), |_, _| {}).await;
+    let (leader, _) = cluster.leader().await;
+    cluster.write(leader, 0..1).await;
+    disks.iter().for_each(|disk| disk.set_delay(SYNC));
+
+    let successor = cluster.others(leader)[0];
+    let begun = Instant::now();
+    cluster.nodes[leader].group.transfer(key(successor)).await.unwrap();
+    cluster.leader_among(&[successor]).await;
+
+    let syncs = begun.elapsed().div_duration_f64(SYNC);
+    assert!((2.0..3.0).contains(&syncs), "the handover has taken {syncs} syncs");
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_candidate_asks_for_votes_at_once_and_leads_only_when_its_own_is_saved() {
+    let logs: [Arc<DiskLog>; 3] = Default::default();
+    let stores = logs.iter().map(|log| log.clone() as Arc<dyn LogStore>).collect();
+    let cluster = Cluster::on(stores, RaftSettings::default(), |_, _| {}).await;
+    let (leader, id) = cluster.leader().await;
+    cluster.write(leader, 0..1).await;
+    let candidate = cluster.others(leader)[0];
+
+    logs[candidate].fill(false);
+    let transfer = cluster.nodes[leader].group.transfer(key(candidate));
+    timeout(Duration::from_millis(100), transfer).await.expect_err("the candidate cannot save its vote");
+    for log in &logs {
+        assert_eq!(log.vote().unwrap(), Some(Vote { term: id.term + 1, node: key(candidate).0, committed: false }));
+    }
+
+    logs[candidate].free();
+    assert_eq!(cluster.leader_among(&[candidate]).await.1.term, id.term + 1);
+    cluster.shutdown().await;
 }
 
 #[tokio::test(start_paused = true)]

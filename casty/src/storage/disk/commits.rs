@@ -166,11 +166,11 @@ impl StoreFile {
         }
     }
 
-    /// Writes checkpoints in a synced transaction that keeps the epoch, so the journal may take frames meanwhile. The file must have
-    /// all earlier entries. The caller holds `writing`.
-    pub(super) fn write_within_epoch(&self, checkpoints: &[&Work]) -> Result<Vec<Work>, StoreError> {
+    /// Writes checkpoints or purges in a synced transaction that keeps the epoch, so the journal may take frames meanwhile. The file
+    /// must have the entries that they cover. The caller holds `writing`.
+    pub(super) fn write_within_epoch(&self, work: &[&Work]) -> Result<Vec<Work>, StoreError> {
         self.transact(
-            |tables| apply(tables, checkpoints.iter().copied()),
+            |tables| apply(tables, work.iter().copied()),
             |mut write, _| {
                 make_recoverable(&mut write);
                 self.commit(write)

@@ -190,7 +190,12 @@ impl LogStore for DiskLog {
 
     fn save_vote(&self, vote: Vote, done: Flushed) -> io::Result<()> {
         self.writer.check()?;
-        *self.vote.lock() = Some(vote);
+        let last = self.vote.lock().replace(vote);
+        // The promise is the term and the node. That this node has won, a replica learns again from its next heartbeat.
+        if vote.committed && last.is_some_and(|last| last.is_for_same(vote)) {
+            done(Ok(()));
+            return Ok(());
+        }
         self.writer.queue(Work::Vote(self.group, vote), Some(done))
     }
 

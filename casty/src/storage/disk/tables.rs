@@ -333,6 +333,11 @@ fn entry(
     Ok(LogEntry { at: LogPosition { term, index }, payload: payload_of(kind, payload)? })
 }
 
+/// Returns whether the file has this entry in the log of a group.
+pub(super) fn has_entry(read: &ReadTransaction, group: GroupId, at: LogPosition) -> Result<bool, redb::Error> {
+    Ok(read.open_table(ENTRIES)?.get((group.0, at.index))?.is_some_and(|row| row.value().1 == at.term))
+}
+
 pub(super) fn missing_entry(group: GroupId, index: u64) -> redb::Error {
     StorageError::Corrupted(format!("entry {index} in the log of group {group} is missing")).into()
 }

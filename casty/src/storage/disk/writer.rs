@@ -26,6 +26,7 @@ use super::scrub::Scrub;
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
 use super::synced_journal::SyncedJournal;
+use super::tables::has_entry;
 use super::work::{Queued, Work};
 use super::{StoreError, beside};
 use crate::base::{GroupId, line};
@@ -82,6 +83,7 @@ impl Writer {
                 let started = Instant::now();
                 let follow_up = match batch.long_checkpoints() {
                     Some(first) => work.write_long(&mut batch, first, &meters),
+                    None if work.only_trims_logs(&batch) => work.write_purges(&mut batch, &meters),
                     None => work.write(&mut batch),
                 };
                 let took = started.elapsed();
@@ -383,11 +385,7 @@ impl WriterLoop {
         self.pace.begin(batch.bytes());
         // This waits for a read that hangs, which then counts as trouble of the disk.
         drop(batch.ahead.take());
-        let written = self.file.write(batch.queued.iter().map(|queued| &queued.work));
-        written.unwrap_or_else(|why| {
-            self.health.fail(why);
-            Vec::new()
-        })
+        self.follow_up_of(self.file.write(batch.queued.iter().map(|queued| &queued.work)))
     }
 
     /// Writes like [`write`](Self::write). While the checkpoints from position `first` on are written, later entries go to the journal.
@@ -403,12 +401,55 @@ impl WriterLoop {
             debug_assert!(follow_up.is_empty(), "only bulk work has follow-up work");
             let checkpoints = batch.queued.split_off(first);
             self.complete(std::mem::take(&mut batch.queued));
-            let work: Vec<_> = checkpoints.iter().map(|queued| &queued.work).collect();
-            let written =
-                beside::run(|| file.write_within_epoch(&work), &mut |cx| self.poll_frame(cx, journal, batch, meters));
             batch.queued = checkpoints;
-            written
+            self.write_beside(journal, batch, meters)
         });
+        self.follow_up_of(written)
+    }
+
+    /// Returns whether a batch has purges, and none of its other work or of the journal's frames depends on them.
+    fn only_trims_logs(&self, batch: &Batch) -> bool {
+        let is_purge = |queued: &Queued| matches!(queued.work, Work::Purge(..));
+        batch.queued.iter().any(is_purge)
+            && batch.queued.iter().all(|queued| match queued.work {
+                Work::Append(..) => true,
+                // The journal has only later entries than the file. If the read fails, the write fails too.
+                Work::Purge(group, through) => self.file.read(|read| has_entry(read, group, through)).unwrap_or(false),
+                _ => false,
+            })
+    }
+
+    /// Writes a batch that [only trims logs](Self::only_trims_logs). Its entries and later ones go to the journal meanwhile.
+    fn write_purges(&mut self, batch: &mut Batch, meters: &Meters) -> Vec<Work> {
+        let file = self.file.clone();
+        let (Some(journal), None) = (file.synced_journal(), self.health.failed.get()) else { return self.write(batch) };
+        let entries = batch.queued.extract_if(.., |queued| matches!(queued.work, Work::Append(..))).collect();
+        self.lanes.put_back(entries);
+
+        self.pace.begin(batch.bytes());
+        let _writing = file.writing.lock();
+        let written = self.write_beside(journal, batch, meters);
+        self.follow_up_of(written)
+    }
+
+    /// Writes a batch within the epoch of the journal, which takes later entries meanwhile. The caller holds the lock `writing`.
+    fn write_beside(
+        &mut self,
+        journal: &SyncedJournal,
+        batch: &mut Batch,
+        meters: &Meters,
+    ) -> Result<Vec<Work>, StoreError> {
+        let file = self.file.clone();
+        let queued = std::mem::take(&mut batch.queued);
+        let work: Vec<_> = queued.iter().map(|queued| &queued.work).collect();
+        let written =
+            beside::run(|| file.write_within_epoch(&work), &mut |cx| self.poll_frame(cx, journal, batch, meters));
+        batch.queued = queued;
+        written
+    }
+
+    /// Returns the follow-up work of a write, or fails the store.
+    fn follow_up_of(&self, written: Result<Vec<Work>, StoreError>) -> Vec<Work> {
         written.unwrap_or_else(|why| {
             self.health.fail(why);
             Vec::new()

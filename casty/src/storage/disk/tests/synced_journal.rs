@@ -97,6 +97,64 @@ fn entries_become_durable_while_a_large_checkpoint_waits_for_the_disk() {
 }
 
 #[test]
+fn entries_become_durable_while_a_purge_waits_for_the_disk() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
+    let stores = disk.open_at(folder.path(), 1);
+    let log = stores.log(GROUP).unwrap();
+    durable(|done| log.append(entries(1, 0..4), done)).unwrap();
+    durable(|done| log.save_vote(VOTE, done)).unwrap();
+    durable(|done| log.append(entries(1, 4..5), done)).unwrap();
+
+    disk.hold_file();
+    log.purge(at(2)).unwrap();
+    for index in 5..7 {
+        disk.wait_until_held();
+        durable(|done| log.append(entries(1, index..index + 1), done)).unwrap();
+        for seed in 0..10 {
+            let found = disk.without_power(seed).open(folder.path()).log(GROUP).unwrap().read(0..u64::MAX, u64::MAX);
+            assert!([0, 3].map(|first| entries(1, first..index + 1)).contains(&found.unwrap()));
+        }
+        disk.pass_one();
+    }
+    disk.hold(false);
+}
+
+#[test]
+fn a_purge_of_entries_that_are_only_in_the_journal_outdates_their_frames() {
+    let (folder, stores) = with_frames(6);
+    let log = stores.log(GROUP).unwrap();
+    log.purge(LogPosition { term: 4, index: 3 }).unwrap();
+    durable(|done| log.append(entries(4, 6..7), done)).unwrap();
+
+    let backlog = stores.writer.file().unwrap().synced_journal().unwrap().backlog();
+    assert!(backlog.appends.iter().flat_map(|(_, entries)| entries).all(|entry| entry.at.index > 3));
+    assert_eq!(found_in(after_a_blackout(folder.path()).path()), (entries(4, 4..7), None));
+}
+
+#[test]
+fn learning_that_a_candidate_has_won_takes_no_sync_and_a_vote_for_another_node_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
+    let stores = disk.open_at(folder.path(), 1);
+    let log = stores.log(GROUP).unwrap();
+    let after_blackout = || disk.without_power(0).open(folder.path()).log(GROUP).unwrap().vote().unwrap();
+    let granted = Vote { committed: false, ..VOTE };
+    durable(|done| log.save_vote(granted, done)).unwrap();
+
+    let syncs = disk.syncs();
+    durable(|done| log.save_vote(VOTE, done)).unwrap();
+    assert_eq!(disk.syncs(), syncs);
+    assert_eq!(log.vote().unwrap(), Some(VOTE));
+    assert_eq!(after_blackout(), Some(granted));
+
+    for other in [Vote { node: 2, ..VOTE }, Vote { term: 5, node: 2, ..VOTE }] {
+        durable(|done| log.save_vote(other, done)).unwrap();
+        assert_eq!(after_blackout(), Some(other));
+    }
+}
+
+#[test]
 fn an_entry_takes_one_small_write_and_one_sync() {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
     let stores = disk.open_at(folder.path(), 1);
