@@ -6,12 +6,15 @@ import network
 import replicated
 import store
 import workflows
+import zones
 from options import parse
 
 MEASUREMENTS = {
     "workflows": workflows.report,
     "writes": replicated.report_writes,
     "lookups": replicated.report_lookups,
+    "zones": zones.report_calls,
+    "slowest": zones.report_slowest,
     "store": store.report,
 }
 PARTS = {**MEASUREMENTS, "fill": store.fill}

@@ -5,14 +5,16 @@ import socket
 import subprocess
 import sys
 
+import link
+
 
 class NotIsolatedError(Exception):
     """A peer was about to start in a network with a way out."""
 
 
 def is_isolated() -> bool:
-    """Returns whether loopback is the only interface in the network namespace of this process."""
-    return [name for _, name in socket.if_nameindex()] == ["lo"]
+    """Returns whether this network namespace has only loopback, and the bench's link, which leads back into it."""
+    return [name for _, name in socket.if_nameindex() if name != link.DEVICE] == ["lo"]
 
 
 def require_isolation(program: str) -> None:

@@ -1,6 +1,7 @@
 """Runs PostgreSQL, as a peer and as the database of other peers. README.md has the reasons for the settings."""
 
 import os
+import shutil
 import signal
 from pathlib import Path
 
@@ -13,7 +14,6 @@ NOBODY = 65_534
 ORDERS_EACH = 20
 
 SETTINGS = """
-listen_addresses = '127.0.0.1'
 max_connections = 300
 shared_buffers = 1GB
 max_wal_size = 8GB
@@ -43,7 +43,8 @@ class Database:
             os.chown(self._folder, NOBODY, NOBODY)
         self.port = free_port()
         self.socket_url = f"postgresql://bench@localhost:{self.port}/postgres?host={self._folder}"
-        self._tcp_url = f"postgresql://bench@127.0.0.1:{self.port}/postgres"
+        self.address = f"{system.site.host}:{self.port}"
+        self._tcp_url = f"postgresql://bench@{self.address}/postgres"
 
         self._start_primary(is_replicated=standbys > 0)
         for number in range(standbys):
@@ -61,13 +62,25 @@ class Database:
         self._tool("initdb", "--username=bench", "--auth=trust", "--encoding=UTF8", "--locale=C", data)
         with (data / "postgresql.conf").open("a") as file:
             file.write(SETTINGS)
+            file.write(f"listen_addresses = '{self._system.site.listen_host}'\n")
             if is_replicated:
                 file.write("synchronous_standby_names = 'ANY 1 (*)'\n")
+        if self._system.site.certificates:
+            self._require_tls(data, self._system.site.certificates)
         self._serve(data, self.port)
         once_started(lambda: self._sql("SELECT 1"))
 
+    def _require_tls(self, data: Path, certificates: Path) -> None:
+        for source, name in [("server.pem", "server.crt"), ("server.key", "server.key")]:
+            shutil.copy(certificates / source, data / name)
+            if self._user:
+                os.chown(data / name, self._user, self._user)
+        with (data / "postgresql.conf").open("a") as file:
+            file.write("ssl = on\n")
+        (data / "pg_hba.conf").write_text(f"hostssl all,replication bench {self._system.site.host}/32 trust\n")
+
     def _serve(self, data: Path, port: int) -> None:
-        command = [CONDA / "postgres", "-D", data, "-p", port, "-k", self._folder]
+        command = [*self._system.site.prefix(), CONDA / "postgres", "-D", data, "-p", port, "-k", self._folder]
         # After this signal, the server stops its children too.
         self._system.spawn(command, user=self._user, stop=signal.SIGQUIT)
 

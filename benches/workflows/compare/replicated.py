@@ -27,7 +27,7 @@ def _report(options: Options, caption: str, *, fill: str, work: str, callers: li
         systems: list[System] = [casty]
         if network.is_isolated():
             postgres = stack.enter_context(System("PostgreSQL"))
-            postgres.start_callers([options.program, "postgres", Database(postgres, standbys=2).port])
+            postgres.start_callers([options.program, "postgres", Database(postgres, standbys=2).address])
             systems.append(postgres)
 
         columns = {}

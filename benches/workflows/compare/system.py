@@ -15,6 +15,7 @@ from typing import Self
 from launcher import Process, log_tail, retry
 
 import network
+from sites import LOOPBACK, Site
 
 BENCH = Path(__file__).resolve().parent.parent
 PEERS = BENCH / "peers"
@@ -33,11 +34,17 @@ class ProcessError(Exception):
 
 @dataclass(frozen=True)
 class Load:
-    """Callers that each make one call after the other. `src/round.rs` has the kinds of work."""
+    """The calls of a round. `src/round.rs` has the kinds of work."""
 
     work: str
     callers: int
     targets: int = TARGETS
+    # The calls that arrive in a second, and wait for a free caller. Without it, each caller makes one after the other.
+    rate: int | None = None
+
+    def line(self, length: float | str) -> str:
+        words = [self.work, self.callers, self.targets, length, self.rate]
+        return " ".join(str(word) for word in words if word is not None)
 
 
 class System:
@@ -47,11 +54,13 @@ class System:
     # The process that answers rounds.
     callers: Process
 
-    def __init__(self, name: str) -> None:
+    def __init__(self, name: str, site: Site = LOOPBACK) -> None:
         self.name = name
+        self.site = site
         self._processes: list[Process] = []
         self._cleanup = ExitStack()
-        self.folder = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="casty-bench-")))
+        folder = tempfile.TemporaryDirectory(prefix="casty-bench-", dir=site.data_folder())
+        self.folder = Path(self._cleanup.enter_context(folder))
         self.data = self.folder
         # PostgreSQL may run as another user.
         self.folder.chmod(0o711)
@@ -79,7 +88,8 @@ class System:
         if self.is_peer:
             network.require_isolation(str(command[0]))
         # The user's variables and configuration files could change a setting.
-        variables = {"PATH": os.defpath, "HOME": str(self.folder), "DO_NOT_TRACK": "1", **(env or {})}
+        variables = {"PATH": os.defpath, "HOME": str(self.folder), "DO_NOT_TRACK": "1"}
+        variables |= self.site.variables() | (env or {})
         process = Process(
             command, self._log, env=variables, cwd=self.folder, user=user, pipe_stdout=talks, stop_signal=stop
         )
@@ -102,7 +112,7 @@ class System:
 
     def run(self, load: Load, seconds: float) -> dict[str, float]:
         """Calls random targets for this time, and returns the figures of the callers."""
-        return ask(self.callers, f"{load.work} {load.callers} {load.targets} {seconds}", seconds + ANSWER_SECONDS)
+        return ask(self.callers, load.line(seconds), seconds + ANSWER_SECONDS)
 
 
 def ask(process: Process, line: str, timeout: float = ANSWER_SECONDS) -> dict[str, float]:

@@ -7,6 +7,7 @@ use casty::prelude::*;
 
 use crate::entities::*;
 use crate::round::{Call, Caller, ORDERS_EACH, Work, check};
+use crate::site;
 
 /// A time that no call reaches. A slow call then shows in the figures, and does not end the run.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -18,12 +19,13 @@ const MEMORY_FOR_EACH_LIVE: u64 = 100_000;
 pub fn config(folder: &str, number: usize, addresses: &str) -> Result<NodeConfig, BoxError> {
     let addresses: Vec<&str> = addresses.split(',').collect();
     let own = *addresses.get(number).ok_or("the node's number has no address")?;
-    Ok(NodeConfig::new(own)
+    Ok(NodeConfig::new(site::listen_address(own))
+        .advertise(own)
         .node_id(format!("node-{number}"))
         .expected_size(addresses.len())
         .seeds(addresses.into_iter().filter(|address| *address != own))
         .data_dir(folder)
-        .tls(Tls::insecure())
+        .tls(site::casty_tls())
         .ask_timeout(PATIENCE))
 }
 
@@ -35,7 +37,7 @@ pub fn within(config: NodeConfig, memory: u64) -> NodeConfig {
 
 /// Connects a client to the nodes.
 pub async fn connect(addresses: &str) -> Result<Client, BoxError> {
-    let config = ClientConfig::new(addresses.split(',')).tls(Tls::insecure());
+    let config = ClientConfig::new(addresses.split(',')).tls(site::casty_tls());
     Ok(Client::connect(config.connect_timeout(PATIENCE).ask_timeout(PATIENCE)).await?)
 }
 
@@ -93,6 +95,9 @@ impl Caller for Handles {
             }
             Work::Write => {
                 self.accounts.entity(entity_id(target)).add(1).await?;
+            }
+            Work::Read => {
+                self.accounts.entity(entity_id(target)).cents().await?;
             }
             Work::Order => {
                 for order in 0..ORDERS_EACH {

@@ -21,6 +21,11 @@ impl Account {
         self.cents += cents;
         self.cents
     }
+
+    #[message]
+    pub fn cents(&self) -> i64 {
+        self.cents
+    }
 }
 
 /// The entity of one workflow.

@@ -1,17 +1,22 @@
-//! The nodes of casty, and the callers of casty and PostgreSQL. The scripts in `compare` start this program.
+//! The nodes of casty, and the callers of casty, PostgreSQL and etcd. The scripts in `compare` start this program.
 //!
 //! - `node FOLDER NUMBER ADDRESSES [MEMORY_BYTES]` is the node with this place among the addresses, which have commas between them.
 //! - `client ADDRESSES` calls these nodes.
-//! - `postgres PORT` calls a PostgreSQL server on this machine.
+//! - `postgres ADDRESS` calls a PostgreSQL server.
+//! - `etcd ADDRESSES` calls the leader among these members.
 //!
 //! Each prints `{}` when it is ready, answers each [`Round`] of its input with a line of JSON, and stops at the end of its input.
-//! A node also answers the line `groups`.
+//! A node also answers the lines `groups` and `compact`.
 
+mod arrivals;
 mod cluster;
 mod entities;
+mod etcd;
 mod postgres;
 mod round;
+mod site;
 
+use std::net::SocketAddr;
 use std::{env, io};
 
 use casty::prelude::*;
@@ -19,9 +24,10 @@ use tokio::runtime::Builder;
 
 use crate::cluster::Handles;
 use crate::postgres::Connection;
-use crate::round::Round;
+use crate::round::{Caller, Round};
 
-const USAGE: &str = "give `node FOLDER NUMBER ADDRESSES [MEMORY_BYTES]`, `client ADDRESSES` or `postgres PORT`";
+const USAGE: &str =
+    "give `node FOLDER NUMBER ADDRESSES [MEMORY_BYTES]`, `client ADDRESSES`, `postgres ADDRESS` or `etcd ADDRESSES`";
 
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -39,7 +45,8 @@ fn main() -> Result<(), BoxError> {
                 node(cluster::within(config, memory.parse()?)).await
             }
             ["client", addresses] => client(addresses).await,
-            ["postgres", port] => postgres(port.parse()?).await,
+            ["postgres", address] => postgres(address.parse()?).await,
+            ["etcd", addresses] => serve_with(etcd::connect(addresses).await?).await,
             _ => Err(USAGE.into()),
         }
     })
@@ -53,6 +60,10 @@ async fn node(config: NodeConfig) -> Result<(), BoxError> {
         if line == "groups" {
             return Ok(cluster::describe_groups(&node));
         }
+        if line == "compact" {
+            node.compact_logs().await?;
+            return Ok("{}".to_owned());
+        }
         let round: Round = line.parse()?;
         round.run(vec![handles.clone(); round.callers]).await
     })
@@ -63,21 +74,25 @@ async fn node(config: NodeConfig) -> Result<(), BoxError> {
 
 async fn client(addresses: &str) -> Result<(), BoxError> {
     let client = cluster::connect(addresses).await?;
-    let handles = Handles::of_client(&client).await?;
+    serve_with(Handles::of_client(&client).await?).await
+}
+
+/// Answers rounds with callers that share a connection.
+async fn serve_with(caller: impl Caller + Clone) -> Result<(), BoxError> {
     serve(async |line| {
         let round: Round = line.parse()?;
-        round.run(vec![handles.clone(); round.callers]).await
+        round.run(vec![caller.clone(); round.callers]).await
     })
     .await
 }
 
-async fn postgres(port: u16) -> Result<(), BoxError> {
+async fn postgres(address: SocketAddr) -> Result<(), BoxError> {
     // Connections outlast their round, so that their server processes keep their caches and plans.
     let mut connections = Vec::new();
     serve(async |line| {
         let round: Round = line.parse()?;
         while connections.len() < round.callers {
-            connections.push(Connection::open(port).await?);
+            connections.push(Connection::open(address).await?);
         }
         round.run(connections[..round.callers].to_vec()).await
     })

@@ -2,13 +2,17 @@
 
 use std::fmt::Debug;
 use std::hash::{BuildHasher, RandomState};
+use std::io;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread;
 use std::time::Instant;
 
 use casty::prelude::BoxError;
 use tokio::task::JoinSet;
+
+use crate::arrivals::Arrivals;
 
 /// The number of orders of each customer.
 pub const ORDERS_EACH: u64 = 20;
@@ -22,6 +26,8 @@ pub enum Work {
     Transfer,
     /// Adds a cent to an account.
     Write,
+    /// Reads an account.
+    Read,
     /// Stores all orders of a customer.
     Order,
     /// Looks up the ids of a customer's orders.
@@ -40,6 +46,7 @@ impl FromStr for Work {
             ["steps", count] => Ok(Self::Steps(count.parse()?)),
             ["transfer"] => Ok(Self::Transfer),
             ["write"] => Ok(Self::Write),
+            ["read"] => Ok(Self::Read),
             ["order"] => Ok(Self::Order),
             ["lookup"] => Ok(Self::LookUp),
             ["put", bytes] => Ok(Self::Put(bytes.parse()?)),
@@ -81,40 +88,48 @@ enum Length {
     Seconds(f64),
     /// Each target gets one call.
     EachTarget,
+    /// Calls go to random targets until the next line of the input.
+    Open,
 }
 
-/// A line `WORK CALLERS TARGETS SECONDS`, or `WORK CALLERS TARGETS each`.
+/// A line `WORK CALLERS TARGETS LENGTH [RATE]`. The length is a number of seconds or `each`, and with a rate, seconds or `open`.
 #[derive(Clone, Copy, Debug)]
 pub struct Round {
     work: Work,
     pub callers: usize,
     targets: u64,
     length: Length,
+    /// The [`Arrivals`] in a second. Without them, each caller makes one call after the other.
+    rate: Option<f64>,
 }
 
 impl FromStr for Round {
     type Err = BoxError;
 
     fn from_str(line: &str) -> Result<Self, BoxError> {
-        let [work, callers, targets, length] = line.split(' ').collect::<Vec<_>>()[..] else {
-            return Err(format!("cannot parse `{line}`: a round has four words").into());
+        let (work, callers, targets, length, rate) = match line.split(' ').collect::<Vec<_>>()[..] {
+            [work, callers, targets, length] => (work, callers, targets, length, None),
+            [work, callers, targets, length, rate] => (work, callers, targets, length, Some(rate.parse()?)),
+            _ => return Err(format!("cannot parse `{line}`: a round has four or five words").into()),
         };
-        let length = match length {
-            "each" => Length::EachTarget,
-            seconds => Length::Seconds(seconds.parse()?),
+        let length = match (length, rate) {
+            ("each", None) => Length::EachTarget,
+            ("open", Some(_)) => Length::Open,
+            (seconds, _) => Length::Seconds(seconds.parse()?),
         };
-        Ok(Self { work: work.parse()?, callers: callers.parse()?, targets: targets.parse()?, length })
+        Ok(Self { work: work.parse()?, callers: callers.parse()?, targets: targets.parse()?, length, rate })
     }
 }
 
 impl Round {
-    /// Lets each caller make one call after the other, and returns the number and the times of the calls as JSON.
+    /// Makes the calls, and returns the number and the times of the calls as JSON.
     pub async fn run(self, callers: Vec<impl Caller>) -> Result<String, BoxError> {
         let numbers = Arc::new(AtomicU64::new(0));
         let begun = Instant::now();
+        let arrivals = self.rate.map(|rate| self.arrivals(rate, begun));
         let mut tasks = JoinSet::new();
         for caller in callers {
-            tasks.spawn(self.keep_calling(caller, numbers.clone(), begun));
+            tasks.spawn(self.keep_calling(caller, numbers.clone(), begun, arrivals.clone()));
         }
         let times_of_each = tasks.join_all().await;
         let seconds = begun.elapsed().as_secs_f64();
@@ -124,7 +139,17 @@ impl Round {
         let calls = times.len();
         let median = times.get(calls / 2).ok_or("the round has made no call")?;
         let p99 = times[calls * 99 / 100];
-        Ok(format!(r#"{{"calls":{calls},"seconds":{seconds},"median_ms":{median},"p99_ms":{p99}}}"#))
+        let slowest = times[calls - 1];
+        let times = format!(r#""median_ms":{median},"p99_ms":{p99},"slowest_ms":{slowest}"#);
+        Ok(format!(r#"{{"calls":{calls},"seconds":{seconds},{times}}}"#))
+    }
+
+    fn arrivals(self, rate: f64, begun: Instant) -> Arrivals {
+        if let Length::Seconds(seconds) = self.length {
+            return Arrivals::begin(rate, move || begun.elapsed().as_secs_f64() >= seconds);
+        }
+        let next_line = thread::spawn(|| io::stdin().lines().next());
+        Arrivals::begin(rate, move || next_line.is_finished())
     }
 
     /// Returns the time of each call in milliseconds.
@@ -133,14 +158,21 @@ impl Round {
         caller: impl Caller,
         numbers: Arc<AtomicU64>,
         begun: Instant,
+        arrivals: Option<Arrivals>,
     ) -> Result<Vec<f64>, BoxError> {
         let random = RandomState::new();
         let mut times = Vec::new();
         loop {
             let number = numbers.fetch_add(1, Ordering::Relaxed);
             let id = random.hash_one(number);
-            let sent = Instant::now();
+            let due = match &arrivals {
+                Some(arrivals) => arrivals.next().await,
+                None => Some(Instant::now()),
+            };
+            let Some(sent) = due else { return Ok(times) };
             let target = match self.length {
+                // Each call that has arrived is made, also if the system has fallen behind.
+                _ if arrivals.is_some() => id % self.targets,
                 Length::Seconds(seconds) if (sent - begun).as_secs_f64() < seconds => id % self.targets,
                 Length::EachTarget if number < self.targets => number,
                 _ => return Ok(times),

@@ -5,6 +5,7 @@
 mod casty;
 mod counts;
 mod etcd;
+mod etcd_client;
 mod floor;
 mod links;
 mod load;
