@@ -192,7 +192,7 @@ impl LogStore for DiskLog {
         self.writer.check()?;
         let last = self.vote.lock().replace(vote);
         // The promise is the term and the node. That this node has won, a replica learns again from its next heartbeat.
-        if vote.committed && last.is_some_and(|last| last.is_for_same(vote)) {
+        if vote.committed && last.is_some_and(|last| !last.committed && last.is_for_same(vote)) {
             done(Ok(()));
             return Ok(());
         }
