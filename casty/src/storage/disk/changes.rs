@@ -305,10 +305,7 @@ impl<'a> Tables<'a> {
                     self.moments.preserve(&mut self.rows, rows.generation, key)?;
                 }
                 self.moments.note_change(rows.generation, key);
-                let before = match value {
-                    Some(value) => rows::put(&mut self.rows, rows.generation, key, value)?,
-                    None => rows::delete(&mut self.rows, rows.generation, key)?,
-                };
+                let before = rows::change(&mut self.rows, rows.generation, key, value.as_deref())?;
                 if let Some(sizes) = &mut *rows.sizes.lock() {
                     sizes.count(key, before, value.as_deref().map(<[u8]>::len));
                 }

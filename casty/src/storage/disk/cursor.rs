@@ -5,9 +5,9 @@
 
 use std::ops::Bound;
 
-use redb::{AccessGuard, Range, StorageError};
+use redb::{AccessGuard, Range, ReadableTable, StorageError};
 
-use super::rows::{self, Generation, RowKey, RowValue, RowsView};
+use super::rows::{self, Generation, RowKey, RowValue, RowsTable, RowsView};
 use crate::base::{Direction, GroupId};
 
 /// A place in the order of all rows: a group, the number of a generation, and a key.
@@ -105,9 +105,28 @@ pub(super) fn key_after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// Checks that a search for a position ends between two intact rows that belong beside each other. Returns the row at the
-/// position, if there is one.
-pub(super) fn check_gap_before(view: &RowsView, position: Position<'_>) -> Result<Option<Row>, StorageError> {
+/// Checks that there is no row at a position, after a lookup has found none.
+pub(super) fn check_absent(view: &RowsView, position: Position<'_>) -> Result<(), StorageError> {
+    // A damaged inner page may have led the lookup to the end of the leaf before the row.
+    if check_gap_before(view, position)?.is_some_and(|next| next.position() == position) {
+        return Err(out_of_place(position));
+    }
+    Ok(())
+}
+
+/// Checks that a write which has found no earlier row has looked in the right leaf. Otherwise that row could come back.
+pub(super) fn check_place(rows: &RowsTable<'_>, position: Position<'_>) -> Result<(), StorageError> {
+    let previous = rows.range(..position)?.next_back().transpose()?;
+    let next = rows.range((Bound::Excluded(position), Bound::Unbounded))?.next().transpose()?;
+    if previous.is_some_and(|(key, _)| key.value() >= position) || next.is_some_and(|(key, _)| key.value() <= position)
+    {
+        return Err(out_of_place(position));
+    }
+    Ok(())
+}
+
+/// Checks that a search for a position ends between two intact rows that belong beside each other. Returns the second one.
+fn check_gap_before(view: &RowsView, position: Position<'_>) -> Result<Option<Row>, StorageError> {
     let next = Row::checked(view.range(position..)?.next())?;
 
     // Each neighbour is found from the other, by a search of its own, because a step may have led into a wrong leaf.
@@ -120,13 +139,13 @@ pub(super) fn check_gap_before(view: &RowsView, position: Position<'_>) -> Resul
     if !is_between || upper != next_again.as_ref().map(|(key, _)| key.value()) {
         return Err(out_of_place(position));
     }
-    Ok(next.filter(|row| row.position() == position))
+    Ok(next)
 }
 
 fn excluded(row: Option<&Row>) -> Bound<Position<'_>> {
     row.map_or(Bound::Unbounded, |row| Bound::Excluded(row.position()))
 }
 
-fn out_of_place((group, _, key): Position<'_>) -> StorageError {
+pub(super) fn out_of_place((group, _, key): Position<'_>) -> StorageError {
     StorageError::Corrupted(format!("the rows of group {group} around \"{}\" are out of place", key.escape_ascii()))
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
-use super::cursor::{Cursor, Row, check_gap_before, key_after};
+use super::cursor::{Cursor, Row, check_absent, check_place, key_after, out_of_place};
 use crate::base::{Buckets, Direction, GroupId, RangeScan};
 use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
@@ -65,8 +65,8 @@ impl Generation {
 
 pub(super) fn get(view: &RowsView, of: Generation, key: &[u8]) -> Result<Option<Bytes>, redb::Error> {
     let Some(row) = view.get(of.key(key))? else {
-        // A damaged inner page may have led the search to the end of the leaf before the row.
-        return Ok(check_gap_before(view, of.key(key))?.map(|row| Bytes::copy_from_slice(row.value())));
+        check_absent(view, of.key(key))?;
+        return Ok(None);
     };
     Ok(Some(Bytes::copy_from_slice(value(of, key, row.value())?)))
 }
@@ -126,12 +126,18 @@ pub(super) fn of_all_groups(
     bytes_min: usize,
 ) -> Result<Vec<AddressedRow>, redb::Error> {
     let first = after.map_or(Bound::Unbounded, |(of, key)| Bound::Excluded(of.key(key)));
-    let mut rows = Vec::new();
+    let mut rows: Vec<AddressedRow> = Vec::new();
     let mut bytes = 0;
     for row in read.open_table(ROWS)?.range((first, Bound::Unbounded))? {
         let (key, row) = row?;
         let (group, number, key) = key.value();
         let of = Generation { group: GroupId(group), number };
+        // Otherwise the caller could go round in a circle.
+        let previous = rows.last().map(|(address, _)| address).or(after);
+        if previous.is_some_and(|(before, before_key)| before.key(before_key) >= of.key(key)) {
+            return Err(out_of_place(of.key(key)).into());
+        }
+
         let row = ((of, key.to_vec()), Some(Bytes::copy_from_slice(value(of, key, row.value())?)));
         bytes += size_of_row(&row);
         rows.push(row);
@@ -219,6 +225,11 @@ pub(super) fn generations(
         let of = Generation { group: GroupId(group), number };
         // A damaged key would name a generation without an owner, and its sweep would remove the row.
         value(of, key, row.value())?;
+        // A damaged inner page would lead to the same generation without end.
+        if (group, number) < from {
+            return Err(out_of_place(of.key(key)));
+        }
+
         if group > groups.end().0 {
             break;
         }
@@ -254,6 +265,23 @@ pub(super) fn preserve(
         None => Vec::new(),
     };
     put(rows, preserved, key, &was).map(drop)
+}
+
+/// Puts or deletes a row that may exist. Returns the size of the value that it had.
+pub(super) fn change(
+    rows: &mut RowsTable<'_>,
+    of: Generation,
+    key: &[u8],
+    value: Option<&[u8]>,
+) -> Result<Option<usize>, StorageError> {
+    let before = match value {
+        Some(value) => put(rows, of, key, value)?,
+        None => delete(rows, of, key)?,
+    };
+    if before.is_none() {
+        check_place(rows, of.key(key))?;
+    }
+    Ok(before)
 }
 
 /// Returns the size of the value that the row had.
@@ -292,6 +320,9 @@ pub(super) fn sweep_end(
     for row in rows.range(of.key(from)..of.end())? {
         let (key, row) = row?;
         let (_, _, key) = key.value();
+        if key < from {
+            return Err(out_of_place(of.key(key)));
+        }
         if bytes >= SWEEP_BYTES {
             return Ok(Some(key.to_vec()));
         }

@@ -8,9 +8,10 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use redb::{ReadTransaction, StorageError};
+use redb::ReadTransaction;
 
 use super::StoreError;
+use super::cursor::out_of_place;
 use super::file::StoreFile;
 use super::rows::{self, ROWS, RowAddress};
 use crate::base::line;
@@ -75,18 +76,14 @@ fn check_all(file: &StoreFile, stopped: &mpsc::Receiver<()>) -> Result<(), Store
 
 /// Checks the rows after an address. Returns the last of them, if more may follow.
 fn check_step(read: &ReadTransaction, after: Option<&RowAddress>) -> Result<Option<RowAddress>, redb::Error> {
-    // This verifies the checksums, which cover the keys too.
+    // This verifies the order, and the checksums, which cover the keys too.
     let mut found = rows::of_all_groups(read, after, STEP_BYTES)?;
 
     let view = read.open_table(ROWS)?;
-    let mut previous = after;
-    for (address, value) in &found {
-        let (generation, key) = address;
-        if previous >= Some(address) || rows::get(&view, *generation, key)? != *value {
-            let why = format!("the row \"{}\" of group {} is out of place", key.escape_ascii(), generation.group);
-            return Err(StorageError::Corrupted(why).into());
+    for ((generation, key), value) in &found {
+        if rows::get(&view, *generation, key)? != *value {
+            return Err(out_of_place(generation.key(key)).into());
         }
-        previous = Some(address);
     }
 
     // Only the last step finds less than it has asked for.

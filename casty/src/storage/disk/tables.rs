@@ -197,6 +197,11 @@ pub(super) fn read_groups(read: &ReadTransaction) -> Result<Vec<GroupId>, redb::
     let (entries, mut from) = (read.open_table(ENTRIES)?, (0, 0));
     while let Some(row) = entries.range(from..)?.next() {
         let (group, _) = row?.0.value();
+        // A damaged inner page would lead to the same group without end.
+        if group < from.0 {
+            return Err(StorageError::Corrupted(format!("the log of group {group} is out of place")).into());
+        }
+
         groups.insert(GroupId(group));
         let Some(next) = group.checked_add(1) else { break };
         from = (next, 0);

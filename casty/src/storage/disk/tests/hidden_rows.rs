@@ -1,6 +1,7 @@
-//! Tests that damage to a key, or to an inner page of the tree, never makes a read miss a row.
+//! Tests that damage to a key, or to an inner page of the tree, never makes a read or a write miss a row.
 
 use std::fs;
+use std::ops::{Range, RangeInclusive};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -24,7 +25,7 @@ const PREFIX: &[u8] = b"hidden-";
 const INNER_PAGE: u8 = 2;
 
 /// A way to read keys, and the numbers of the rows that it has to find.
-type Read = (Box<dyn Fn(&RowsView) -> Result<Vec<Vec<u8>>, redb::Error>>, std::ops::Range<usize>);
+type Read = (Box<dyn Fn(&RowsView) -> Result<Vec<Vec<u8>>, redb::Error>>, Range<usize>);
 
 fn key(number: usize) -> Vec<u8> {
     [PREFIX, format!("{number:03}").as_bytes()].concat()
@@ -93,13 +94,29 @@ fn all_reads() -> Vec<Read> {
     reads
 }
 
-/// Checks that each read of a file either fails or finds its rows. Returns whether any has failed.
-fn is_damage_reported(file: &[u8], reads: &[Read], what: &str) -> bool {
-    let path = Path::new("damaged");
+fn open(file: &[u8]) -> Database {
     let backend = InMemoryBackend::new();
     backend.set_len(file.len() as u64).unwrap();
     backend.write(0, file).unwrap();
-    let database = Database::builder().create_with_backend(backend).unwrap();
+    Database::builder().create_with_backend(backend).unwrap()
+}
+
+/// Returns the positions of the used bytes of the inner page.
+fn inner_page(file: &[u8]) -> RangeInclusive<usize> {
+    let has_keys = |page: &[u8]| page.windows(PREFIX.len()).any(|bytes| bytes == PREFIX);
+    let first = PAGE_BYTES * file.chunks(PAGE_BYTES).position(|page| page[0] == INNER_PAGE && has_keys(page)).unwrap();
+    first..=first + file[first..first + PAGE_BYTES].iter().rposition(|byte| *byte != 0).unwrap()
+}
+
+/// Returns the position of the last key in the inner page.
+fn last_separator(file: &[u8]) -> usize {
+    inner_page(file).rfind(|byte| file[*byte..].starts_with(PREFIX)).unwrap()
+}
+
+/// Checks that each read of a file either fails or finds its rows. Returns whether any has failed.
+fn is_damage_reported(file: &[u8], reads: &[Read], what: &str) -> bool {
+    let path = Path::new("damaged");
+    let database = open(file);
     let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
 
     let mut is_reported = false;
@@ -141,12 +158,42 @@ fn a_row_with_a_damaged_key_is_never_taken_for_a_missing_one() {
 #[test]
 fn a_damaged_inner_page_never_hides_rows() {
     let file = filled_file();
-    let has_keys = |page: &[u8]| page.windows(PREFIX.len()).any(|bytes| bytes == PREFIX);
-    let inner = file.chunks(PAGE_BYTES).position(|page| page[0] == INNER_PAGE && has_keys(page)).unwrap();
-    let first = inner * PAGE_BYTES;
-    let used = file[first..first + PAGE_BYTES].iter().rposition(|byte| *byte != 0).unwrap();
 
     // Low bits turn the number of a child into that of another leaf.
-    let bits = (first..=first + used).flat_map(|byte| [(byte, 0), (byte, 1)]);
+    let bits = inner_page(&file).flat_map(|byte| [(byte, 0), (byte, 1)]);
     assert!(count_reported(file.clone(), bits) > 100);
+}
+
+#[test]
+fn a_lookup_or_a_write_that_is_led_to_the_leaf_beside_its_row_fails() {
+    let whole = filled_file();
+    let separator = last_separator(&whole)..last_separator(&whole) + key(0).len();
+    let last_of_leaf = (0..ROW_COUNT).find(|number| key(*number) == whole[separator.clone()]).unwrap();
+
+    // The separator moves by one row, in each direction.
+    for (damaged, hidden) in [(last_of_leaf + 1, last_of_leaf + 1), (last_of_leaf - 1, last_of_leaf)] {
+        let mut file = whole.clone();
+        file[separator.clone()].copy_from_slice(&key(damaged));
+        let database = open(&file);
+        let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
+        assert!(rows::get(&view, GENERATION, &key(hidden)).is_err());
+
+        for value in [None, Some(&b"new"[..])] {
+            let write = database.begin_write().unwrap();
+            let changed = rows::change(&mut write.open_table(ROWS).unwrap(), GENERATION, &key(hidden), value);
+            assert!(changed.is_err(), "row {hidden} stays beside {value:?}");
+        }
+    }
+}
+
+#[test]
+fn the_list_of_generations_ends_at_a_separator_that_leads_back() {
+    let mut file = filled_file();
+    // The highest byte of the number of the generation.
+    let damaged = last_separator(&file) - 1;
+    file[damaged] ^= 0x80;
+
+    let database = open(&file);
+    let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
+    assert!(rows::generations(&view, rows::ALL).is_err());
 }
