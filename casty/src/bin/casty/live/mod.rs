@@ -22,6 +22,7 @@ mod put_back;
 mod repair;
 mod report;
 mod runs;
+mod seen;
 mod status;
 mod stranded;
 mod stuck;

@@ -4,13 +4,13 @@
 //! gets parts of its own.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::io::{BufRead, Read};
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use twox_hash::{XxHash3_64, XxHash3_128};
 
+use super::seen::{Entity, Seen};
 use crate::output::{Exit, Failure};
 
 /// The longest line of an export or an import, in bytes.
@@ -24,9 +24,6 @@ const PART_BYTES: usize = 1 << 20;
 
 /// An entity with more bytes takes several parts.
 const LARGE_PART_BYTES: usize = 4 << 20;
-
-/// A hash of the type and the id of an entity.
-type Entity = u128;
 
 /// Some consecutive lines of the input.
 pub(super) struct Part {
@@ -70,8 +67,7 @@ pub(super) struct Parts<'a> {
     next_run: Option<Run>,
     /// The version of the last entity that takes several parts.
     version: Option<u64>,
-    /// The first line of each entity so far.
-    seen: HashMap<Entity, u64>,
+    seen: Seen,
 }
 
 impl<'a> Parts<'a> {
@@ -84,7 +80,7 @@ impl<'a> Parts<'a> {
             open: None,
             next_run: None,
             version: None,
-            seen: HashMap::new(),
+            seen: Seen::new(),
         }
     }
 
@@ -110,7 +106,11 @@ impl<'a> Parts<'a> {
     fn check_unseen(&mut self, run: &Run, first_line: u64) -> Result<(), Failure> {
         let Some(entity) = run.entity else { return Ok(()) };
         let line = run.part.first_line;
-        let earlier = *self.seen.entry(entity).or_insert(line);
+        let earlier = self.seen.first_line(entity, line).map_err(|error| {
+            Exit::Usage.because(format_args!(
+                "cannot import line {line}: the entities so far cannot be listed in a temporary file: {error}; free some space, or set TMPDIR"
+            ))
+        })?;
         if earlier < first_line && !run.part.is_continued {
             return Err(Exit::Refused.because(format_args!(
                 "cannot import line {line}: line {earlier} has the same entity; keep the lines of an entity together, and remove repeated ones"
