@@ -24,7 +24,7 @@ struct Row {
     known: Option<f64>,
     unit: Unit,
     load: Load,
-    /// The number of data groups. Without this setting, a busy machine would split the only one.
+    /// The number of data groups. The count fails if one of them splits.
     groups: usize,
     calls: usize,
     /// How many times slower the clock runs. With a normal clock, timers would be most of the work under valgrind.
@@ -316,7 +316,10 @@ fn count(number: usize, row: &Row) -> Result<f64, BoxError> {
 pub fn measure(number: usize) -> Result<(), BoxError> {
     let Row { unit, load, groups, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
     on_one_thread(async move {
-        let cluster = Cluster::start_with(load, Some(groups)).await?;
+        // With the setting, one group splits to give each node a share. Without it, it splits only after ten busy seconds on
+        // the slowed clock, which the many entities of a look-up can take.
+        let needs_setting = groups > 1 || load.nodes == 1 || load.call == Call::LookUp;
+        let cluster = Cluster::start_with(load, needs_setting.then_some(groups)).await?;
         probe::slow_down_clock(slowed);
         if unit == Unit::Heap {
             let heap = probe::heap(cluster.create()).await?;
