@@ -173,9 +173,9 @@ impl Agents {
             // The other system and the clients remember what has happened after the backup.
             if !client.is_restored() {
                 faults.extend(wrong_card(&outcome, self.cards.0.lock().cards.entry(number).or_default()));
-                faults.extend(
-                    trip.outcome.as_ref().is_some_and(|it| *it != outcome).then_some("its outcome has changed"),
-                );
+                if let Some(earlier) = trip.outcome.as_ref().filter(|earlier| **earlier != outcome) {
+                    wrong.push(format!("{number:#x} of {} has {outcome:?}, but had {earlier:?}", trip.agent));
+                }
             }
             wrong.extend(
                 faults.iter().map(|fault| format!("{number:#x} of {} has {outcome:?}, but {fault}", trip.agent)),
