@@ -116,7 +116,6 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 }
 
 /// The feeds of a node or a client.
-#[derive(Default)]
 pub(in crate::entity) struct Feeds(Mutex<Registry>);
 
 /// The entity type, the id and the question of a feed.
@@ -156,6 +155,12 @@ struct Demand {
 }
 
 impl Feeds {
+    /// Numbers the feeds above those of this node's earlier processes. A region may still have their notes, and would send the
+    /// outcomes of their runs to the feeds with the same numbers.
+    pub(in crate::entity) fn counting_from(numbered: u64) -> Self {
+        Self(Mutex::new(Registry { numbered, ..Registry::default() }))
+    }
+
     pub(in crate::entity) fn wake(&self, feed: u64) {
         self.0.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
     }

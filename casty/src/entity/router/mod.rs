@@ -150,6 +150,7 @@ impl Router {
             (AtomicU64::new(origin(me, origin_number).0), Mutex::new(origin_number), OnceLock::new());
         let leaders = watch::Sender::new(());
         let (closing, open_sends) = Default::default();
+        let feeds = Feeds::counting_from(settings.first_number);
         Arc::new(Self {
             scan_routes: ScanRoutes::default(),
             settings,
@@ -164,7 +165,7 @@ impl Router {
             leaders,
             busy,
             sender,
-            feeds: Feeds::default(),
+            feeds,
             client_calls: Mutex::default(),
         })
     }
