@@ -103,7 +103,9 @@ pub(super) fn read_after(
             Some(was) => was.value().strip_prefix(&[EXISTS]),
             None => now.row().map(Row::value),
         };
-        if let Some(value) = value.filter(|_| owns(buckets, &key)) {
+        if let Some(value) = value
+            && owns(buckets, &key)
+        {
             batch.push(&key, value)?;
         }
 

@@ -95,6 +95,41 @@ async fn a_client_begins_runs_and_cancels_and_awaits_them_in_a_restored_backup()
     assert_eq!(orders.runs::<Checkout>().all().await.unwrap().len(), 2 * ORDERS as usize);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_node_does_not_get_the_outcome_that_its_last_process_awaited() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in(&folders).await;
+    let orders = cluster.entities::<Order>("order").await;
+    cluster.replicated(3).await;
+    let leader = cluster.leader_of(orders[0].group_of("0"), 0).await;
+    let caller = cluster.other_than(&[leader]);
+    let ids: Vec<_> = cluster.ids_led_by(leader, &orders[leader], "order").take(2).collect();
+    let (first, second) = (orders[leader].entity(&*ids[0]), orders[leader].entity(&*ids[1]));
+    let failing = first.checkout(vec![Do::Until, Do::Fail]).await.unwrap();
+    let succeeding = second.checkout(vec![Do::Until]).await.unwrap();
+    // These calls take the same way as the wait, and later as the news of the end.
+    let let_frames_pass = async |through: &Entities<Order>| {
+        for _ in 0..10 {
+            through.entity(&*ids[0]).notes().await.unwrap();
+        }
+    };
+
+    let lost = tokio::spawn(orders[caller].outcome(ids[0].clone(), failing));
+    let_frames_pass(&orders[caller]).await;
+    cluster.crash(caller);
+    lost.abort();
+    cluster.start_again(&folders, [caller]).await;
+    let restarted = cluster.node(caller).entities::<Order>("order").start().await.unwrap();
+    let waiter = tokio::spawn(restarted.outcome(ids[1].clone(), succeeding));
+    let_frames_pass(&restarted).await;
+
+    first.approve().await.unwrap();
+    orders[leader].outcome(&*ids[0], failing).await.unwrap().unwrap().unwrap_err();
+    let_frames_pass(&restarted).await;
+    second.approve().await.unwrap();
+    assert_eq!(timeout(DEADLINE, waiter).await.unwrap().unwrap(), Ok(Ok(Ok(0))));
+}
+
 #[tokio::test]
 async fn a_rush_of_runs_that_call_one_entity_is_cancelled_and_undone() {
     let shop = Shop::open().await;
