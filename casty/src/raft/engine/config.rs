@@ -28,9 +28,6 @@ pub(super) fn config(group: GroupId, settings: &RaftSettings, may_elect: bool) -
         snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
         // Only `trim` purges the log.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A follower gets a snapshot only if the leader's log no longer has the entries that it lacks. Being far behind
-        // is no reason.
-        replication_lag_threshold: u64::MAX,
         enable_pre_vote: Some(true),
         enable_elect: may_elect,
         // A leader that restarts has to stand for election like any other node.
