@@ -73,12 +73,28 @@ impl Postgres {
 
     /// Returns the connection settings for clients that use the port.
     pub fn settings_of_port(&self) -> String {
-        format!("host=127.0.0.1 port={} user=casty dbname=postgres", self.port.unwrap_or_default())
+        format!("host=127.0.0.1 port={} user=casty dbname=postgres", self.port())
     }
 
     /// Returns the folder that contains the socket.
     pub fn folder(&self) -> &Path {
         self.folder.path()
+    }
+
+    /// Returns the port for clients with TLS.
+    pub fn port(&self) -> u16 {
+        self.port.unwrap_or_default()
+    }
+
+    /// Writes a file into the [folder](Self::folder), which the server and `psql` can read.
+    pub fn file(&self, name: &str, text: &str) {
+        self.write(&self.folder().join(name), text);
+    }
+
+    /// Returns whether `psql` can log in with this connection string alone.
+    pub fn admits_psql(&self, settings: &str) -> bool {
+        let mut psql = self.command("psql", &["--no-psqlrc", "--no-password", "--command=SELECT", settings]);
+        psql.env_clear().env("HOME", self.folder()).output().expect("a program runs").status.success()
     }
 
     /// Gives a script to `psql` as its input. Returns the rows that it prints, or its messages if it fails.

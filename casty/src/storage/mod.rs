@@ -24,6 +24,8 @@ mod state;
 mod stores;
 #[cfg(test)]
 mod suite;
+#[cfg(any(feature = "postgres", feature = "s3"))]
+mod trust;
 
 pub(crate) use budget::MemoryBudget;
 #[cfg(feature = "testkit")]

@@ -127,7 +127,7 @@ fn only_the_store_names_the_storage_library() {
 #[test]
 fn only_stores_and_sinks_name_their_databases() {
     only("rusqlite::", "storage/entities/sqlite.rs");
-    only_in("tokio_postgres::", &["storage/postgres.rs", "storage/entities/postgres", "storage/mirror/postgres"]);
+    only_in("tokio_postgres::", &["storage/postgres", "storage/entities/postgres", "storage/mirror/postgres"]);
 }
 
 #[test]

@@ -24,6 +24,7 @@ macro_rules! on_each_store {
 }
 
 mod clusters;
+mod connections;
 mod contract;
 mod database;
 mod faults;

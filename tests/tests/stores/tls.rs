@@ -4,17 +4,19 @@ use bytes::Bytes;
 use casty::storage::{EntityKey, EntityStore, EntityStoreError, PostgresStore, StoredEntity};
 use casty_tests::cluster::DEADLINE;
 use casty_tests::postgres::Postgres;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tokio_postgres::Config;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-type Authority = CertifiedIssuer<'static, KeyPair>;
+pub(crate) type Authority = CertifiedIssuer<'static, KeyPair>;
 
 pub(crate) fn authority() -> Authority {
     let mut params = CertificateParams::default();
+    // OpenSSL would take a certificate with the name of its CA for a self-signed one.
+    params.distinguished_name.push(DnType::CommonName, "the CA");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
@@ -46,7 +48,8 @@ pub(crate) fn client(server: &Postgres, trusted: &Authority) -> (Config, MakeRus
 async fn a_server_that_requires_tls_stores_entities_and_refuses_plaintext() {
     let authority = authority();
     let Some(server) = server(&authority).await else { return };
-    let plaintext = PostgresStore::connect(&server.settings_of_port()).await.unwrap_err();
+    let plaintext =
+        PostgresStore::connect(&format!("{} sslmode=disable", server.settings_of_port())).await.unwrap_err();
     assert!(plaintext.to_string().contains("no encryption"), "{plaintext}");
     let store = connect(&server, &authority).await.unwrap();
     let key = EntityKey { entity_type: "account".into(), id: "a".into() };

@@ -94,6 +94,8 @@ async fn a_role_that_may_create_nothing_works_once_the_tables_exist() {
 async fn wrong_settings_fail_at_once_and_debug_has_no_password() {
     assert!(PostgresSink::connect("hots=db").await.is_err());
     assert!(PostgresSink::connect("").await.is_err());
-    let sink = PostgresSink::connect("host=db.invalid password=secret").await.unwrap();
-    assert!(!format!("{sink:?}").contains("secret"));
+    for settings in ["host=db.invalid password=secret", "postgres://shop:my@secret/secret@db.invalid/shop"] {
+        let sink = PostgresSink::connect(settings).await.unwrap();
+        assert!(!format!("{sink:?}").contains("secret"));
+    }
 }

@@ -1,6 +1,5 @@
 //! An entity store in a PostgreSQL database.
 
-mod connection;
 mod table;
 mod worker;
 
@@ -10,14 +9,13 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Config, NoTls, Socket};
+use tokio_postgres::{Config, Socket};
 
-use self::connection::Connector;
 use self::table::Table;
 use self::worker::Worker;
 use super::jobs::Jobs;
 use super::{EntityKey, EntityStore, EntityStoreError, StoredEntity};
-use crate::storage::postgres::Database;
+use crate::storage::postgres::{Database, SettingsError};
 
 /// An [`EntityStore`] in a PostgreSQL database, in the table `casty_entities` or [another one](Self::connect_to_table). It needs the
 /// feature `postgres`.
@@ -60,13 +58,14 @@ pub struct PostgresStore {
 }
 
 impl PostgresStore {
-    /// Connects without TLS. Use this only for a database on the same machine or on a trusted network. `settings` has the format
-    /// of [`tokio_postgres::Config`], as `key=value` pairs or as a URL.
+    /// Connects with the string that your provider hands out: a URL, or `key=value` pairs.
+    ///
+    #[doc = include_str!("../../postgres/settings.md")]
     pub async fn connect(settings: &str) -> Result<Self, EntityStoreError> {
-        Self::connect_without_tls(settings.parse().map_err(EntityStoreError::unavailable)?).await
+        Self::start(Database::parse(settings), "casty_entities").await
     }
 
-    /// Connects with these settings and a TLS implementation, for example from the crate `tokio-postgres-rustls`.
+    /// Connects with these settings and your own TLS, for example from the crate `tokio-postgres-rustls`.
     pub async fn connect_with<T>(settings: Config, tls: T) -> Result<Self, EntityStoreError>
     where
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
@@ -82,22 +81,18 @@ impl PostgresStore {
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        Self::start(Connector { database: Database::new(settings, tls), table: Table::new(table)? }).await
-    }
-
-    /// Boxes the future, so that the client of the database is compiled with casty.
-    fn connect_without_tls(settings: Config) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
-        Self::connect_with(settings, NoTls).boxed()
+        Self::start(Database::with_tls(settings, tls), table).await
     }
 
     /// Connects, and starts the worker. This is not generic, so that it is compiled with casty.
-    fn start(connector: Connector) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
+    fn start(database: Result<Database, SettingsError>, table: &str) -> BoxFuture<'_, Result<Self, EntityStoreError>> {
         async move {
-            let database = connector.database.to_string();
-            let connection = connector.connect().await.map_err(EntityStoreError::Unavailable)?;
+            let database = database.map_err(EntityStoreError::unavailable)?;
+            let name = database.to_string();
             let (jobs, queue) = Jobs::new();
-            tokio::spawn(Worker::new(connector, connection, queue).run());
-            Ok(Self { jobs, database })
+            let worker = Worker::connect(database, Table::new(table)?, queue).await?;
+            tokio::spawn(worker.run());
+            Ok(Self { jobs, database: name })
         }
         .boxed()
     }

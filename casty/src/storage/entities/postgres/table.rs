@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::join3;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::types::Type;
-use tokio_postgres::{Client, Error};
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Error, Row};
 
-use crate::base::BoxError;
 use crate::storage::entities::jobs::{Load, Save};
 use crate::storage::{EntityKey, EntityStoreError, StoredEntity};
 
-/// Returns the encoding of the database and whether a table exists.
-const PREPARE: &str = "SELECT current_setting('server_encoding'), to_regclass($1) IS NOT NULL";
+/// Begins a transaction whose statements end soon after the worker has given up. A server that waits for a lock does not notice a
+/// closed connection, so such sessions would pile up. A shorter timeout of the user stays, and a pooler gets no setting to share.
+const BEGIN: &str = "BEGIN;
+    SELECT set_config(name, '4s', true) FROM unnest('{statement_timeout,idle_in_transaction_session_timeout}'::text[]) AS name
+    WHERE current_setting(name)::interval NOT BETWEEN '1ms' AND '4s'";
 
 /// The longest name of a table, in bytes. PostgreSQL cuts longer ones.
 const NAME_BYTES_MAX: usize = 63;
@@ -28,12 +31,37 @@ pub(super) struct Table {
     save: String,
 }
 
-/// Returns the statements that create a table. The lock stops two connections from creating it at the same time, which would make
+/// Creates a table if it does not exist. The lock stops two connections from creating it at the same time, which would make
 /// one of them fail.
-fn create(table: &str, columns: &str) -> String {
-    format!(
-        "BEGIN; SELECT pg_advisory_xact_lock(6006115420651446645); CREATE TABLE IF NOT EXISTS {table} ({columns}); COMMIT"
-    )
+async fn create_missing(client: &Client, table: &str, columns: &str) -> Result<(), Error> {
+    let missing = client.query_typed("SELECT WHERE to_regclass($1) IS NULL", &[(&table, Type::TEXT)]).await?;
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let create = format!(
+        "{BEGIN}; SELECT pg_advisory_xact_lock(6006115420651446645); CREATE TABLE IF NOT EXISTS {table} ({columns}); COMMIT"
+    );
+    client.batch_execute(&create).await
+}
+
+/// Runs a statement between [`BEGIN`] and a commit. The three requests are sent in this order, and take one round trip.
+async fn query(
+    client: &Client,
+    statement: &str,
+    parameters: &[(&(dyn ToSql + Sync), Type)],
+) -> Result<Vec<Row>, Error> {
+    let query = client.query_typed(statement, parameters);
+    match join3(client.batch_execute(BEGIN), query, client.batch_execute("COMMIT")).await {
+        (_, Ok(rows), committed) => committed.map(|()| rows),
+        // The statement only repeats that the transaction has failed.
+        (Err(error), Err(_), _) | (Ok(()), Err(error), _) => Err(error),
+    }
+}
+
+/// Returns whether a commit of this user has long waited for a synchronous standby.
+pub(super) async fn awaits_standby(client: &Client) -> Result<bool, Error> {
+    let waiting = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '1s'";
+    Ok(!client.query_typed(waiting, &[]).await?.is_empty())
 }
 
 const ENTITY_COLUMNS: &str =
@@ -85,21 +113,9 @@ impl Table {
         Ok(Self { name: name.to_owned(), load, save })
     }
 
-    /// Prepares a new connection, and creates the table if it does not exist.
-    pub(super) async fn prepare(&self, client: &Client) -> Result<(), BoxError> {
-        let found = client.query_typed(PREPARE, &[(&self.name, Type::TEXT)]).await?;
-        let [found] = &found[..] else { return Err("it does not answer like PostgreSQL".into()) };
-        let (encoding, exists): (String, bool) = (found.try_get(0)?, found.try_get(1)?);
-        if encoding != "UTF8" {
-            return Err(format!(
-                "its encoding is {encoding}, which cannot store every entity ID; use a database with the encoding UTF8"
-            )
-            .into());
-        }
-        if !exists {
-            client.batch_execute(&create(&format!("\"{}\"", self.name), ENTITY_COLUMNS)).await?;
-        }
-        Ok(())
+    /// Creates the table if it does not exist.
+    pub(super) async fn prepare(&self, client: &Client) -> Result<(), Error> {
+        create_missing(client, &format!("\"{}\"", self.name), ENTITY_COLUMNS).await
     }
 
     /// Makes the table belong to a cluster, if it has none. Returns the cluster to which it belongs, or `None` if this user may not
@@ -116,12 +132,9 @@ impl Table {
     }
 
     async fn take(&self, client: &Client, cluster: &str) -> Result<String, Error> {
-        let exists = client.query_typed("SELECT to_regclass($1) IS NOT NULL", &[(&OWNERS, Type::TEXT)]).await?;
-        if !exists.first().is_some_and(|row| row.get(0)) {
-            client.batch_execute(&create(OWNERS, OWNER_COLUMNS)).await?;
-        }
-        client.execute_typed(CLAIM, &[(&self.name, Type::TEXT), (&cluster, Type::TEXT)]).await?;
-        let owner = client.query_typed(OWNER, &[(&self.name, Type::TEXT)]).await?;
+        create_missing(client, OWNERS, OWNER_COLUMNS).await?;
+        query(client, CLAIM, &[(&self.name, Type::TEXT), (&cluster, Type::TEXT)]).await?;
+        let owner = query(client, OWNER, &[(&self.name, Type::TEXT)]).await?;
         owner.first().map_or_else(|| Ok(cluster.to_owned()), |row| row.try_get(0))
     }
 
@@ -132,7 +145,7 @@ impl Table {
         loads: &[Load],
     ) -> Result<Option<BTreeMap<EntityKey, StoredEntity>>, Error> {
         let (types, ids) = columns(loads.iter().map(|load| &load.key));
-        let rows = client.query_typed(&self.load, &[(&types, Type::TEXT_ARRAY), (&ids, Type::TEXT_ARRAY)]).await?;
+        let rows = query(client, &self.load, &[(&types, Type::TEXT_ARRAY), (&ids, Type::TEXT_ARRAY)]).await?;
         let mut stored = BTreeMap::new();
         for row in &rows {
             if row.try_get(4)? {
@@ -155,13 +168,13 @@ impl Table {
         // A revision that does not fit into the type cannot exist, so it never matches.
         let expected: Vec<_> = saves.iter().map(|save| i64::try_from(save.expected).unwrap_or(i64::MAX - 1)).collect();
         let rows: Vec<&[u8]> = saves.iter().map(|save| &*save.row).collect();
-        let parameters: [(&(dyn tokio_postgres::types::ToSql + Sync), Type); 4] = [
+        let parameters: [(&(dyn ToSql + Sync), Type); 4] = [
             (&types, Type::TEXT_ARRAY),
             (&ids, Type::TEXT_ARRAY),
             (&expected, Type::INT8_ARRAY),
             (&rows, Type::BYTEA_ARRAY),
         ];
-        client.query_typed(&self.save, &parameters).await?.iter().map(key).collect()
+        query(client, &self.save, &parameters).await?.iter().map(key).collect()
     }
 }
 
@@ -169,7 +182,7 @@ fn columns<'a>(keys: impl Iterator<Item = &'a EntityKey>) -> (Vec<&'a str>, Vec<
     keys.map(|key| (&*key.entity_type, key.id.as_str())).unzip()
 }
 
-fn key(row: &tokio_postgres::Row) -> Result<EntityKey, Error> {
+fn key(row: &Row) -> Result<EntityKey, Error> {
     let (entity_type, id): (&str, &str) = (row.try_get(0)?, row.try_get(1)?);
     Ok(EntityKey { entity_type: entity_type.into(), id: id.into() })
 }

@@ -9,12 +9,11 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::{Client, Error};
 
-use super::connection::Connector;
-use super::table::Table;
-use crate::base::{Backoff, ThreadRng, label};
-use crate::storage::EntityStoreError;
+use super::table::{Table, awaits_standby};
+use crate::base::{Backoff, BoxError, ThreadRng, label};
 use crate::storage::entities::jobs::{Batch, Claim, Job, Load, Save, TOGETHER_MAX};
-use crate::storage::postgres::Connection;
+use crate::storage::postgres::{Connection, Database};
+use crate::storage::{EntityKey, EntityStoreError};
 
 /// The time limit of a statement. The callers stop waiting after the same time.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -27,18 +26,26 @@ const RECONNECTS: Backoff = Backoff::new(Duration::from_millis(20), Duration::fr
 
 /// Serves the queue of a [`PostgresStore`](super::PostgresStore).
 pub(super) struct Worker {
-    connector: Connector,
+    database: Database,
+    table: Table,
     connection: Option<Connection>,
     queue: mpsc::Receiver<Job>,
     reconnects: Backoff,
     /// The error of the last attempt to connect, and the time before which there is no other attempt.
     failed: Option<(String, Instant)>,
+    /// Whether the last save has failed, so that a session may still wait for a synchronous standby.
+    has_failed_save: bool,
 }
 
 impl Worker {
-    /// Returns a worker that serves `queue` with `connection`, and connects again when it breaks.
-    pub(super) fn new(connector: Connector, connection: Connection, queue: mpsc::Receiver<Job>) -> Self {
-        Self { connector, connection: Some(connection), queue, reconnects: RECONNECTS, failed: None }
+    /// Connects, and returns a worker that serves `queue`. It connects again when the connection breaks.
+    pub(super) async fn connect(
+        database: Database,
+        table: Table,
+        queue: mpsc::Receiver<Job>,
+    ) -> Result<Self, EntityStoreError> {
+        let connection = Some(open(&database, &table).await.map_err(EntityStoreError::Unavailable)?);
+        Ok(Self { database, table, connection, queue, reconnects: RECONNECTS, failed: None, has_failed_save: false })
     }
 
     /// Serves calls until all callers are gone.
@@ -60,13 +67,13 @@ impl Worker {
     async fn claim(&mut self, Claim { cluster, reply }: Claim) {
         let claimed = match self.run_statement(async |table, client| table.claim(client, &cluster).await).await {
             Ok(Some(owner)) if owner != cluster => Err(EntityStoreError::OtherCluster {
-                store: format!("the table `{}` in {}", self.connector.table.name, self.connector.database),
+                store: format!("the table `{}` in {}", self.table.name, self.database),
                 owner,
                 remedy: "give this cluster its own table with `PostgresStore::connect_to_table`",
             }),
             Ok(Some(_)) => Ok(()),
             Ok(None) => {
-                let table = &self.connector.table.name;
+                let table = &self.table.name;
                 tracing::warn!(table = %label(table), "cannot record which cluster uses the table of entities: create the table `casty_clusters`, and allow this user to write to it");
                 Ok(())
             }
@@ -91,7 +98,7 @@ impl Worker {
                 self.connection = None;
                 let why = format!(
                     "{}: it is a standby, which may lack the latest rows; connect to the primary",
-                    self.connector.database
+                    self.database
                 );
                 loads.into_iter().for_each(|load| {
                     drop(load.reply.send(Err(EntityStoreError::unavailable(why.as_str()))));
@@ -111,7 +118,7 @@ impl Worker {
 
     /// Saves all rows with one statement. If the database rejects the statement, each row is saved by itself.
     async fn save(&mut self, saves: Vec<Save>) {
-        match self.run_statement(async |table, client| table.save(client, &saves).await).await {
+        match self.try_save(&saves).await {
             Ok(replaced) => {
                 for save in saves {
                     let saved = if replaced.contains(&save.key) { Ok(()) } else { Err(EntityStoreError::Conflict) };
@@ -133,19 +140,33 @@ impl Worker {
         }
     }
 
+    async fn try_save(&mut self, saves: &[Save]) -> Result<BTreeSet<EntityKey>, Failure> {
+        // No timeout ends a commit that waits for a standby. So each further save would leave one more session behind.
+        if self.has_failed_save
+            && matches!(self.run_statement(async |_, client| awaits_standby(client).await).await, Ok(true))
+        {
+            let why = format!("{}: its commits wait for a synchronous standby; start that standby", self.database);
+            return Err(Failure::Unavailable(why));
+        }
+
+        let saved = self.run_statement(async |table, client| table.save(client, saves).await).await;
+        self.has_failed_save = saved.is_err();
+        saved
+    }
+
     /// Runs a statement and classifies its error.
     async fn run_statement<R>(
         &mut self,
         statement: impl AsyncFnOnce(&Table, &Client) -> Result<R, Error>,
     ) -> Result<R, Failure> {
         let connection = self.connected().await.map_err(Failure::Unavailable)?;
-        let failure = match timeout(STATEMENT_TIMEOUT, statement(&self.connector.table, &connection.client)).await {
+        let failure = match timeout(STATEMENT_TIMEOUT, statement(&self.table, &connection.client)).await {
             Ok(Ok(result)) => {
                 self.connection = Some(connection);
                 return Ok(result);
             }
             Ok(Err(error)) => {
-                let why = self.connector.database.error(&error).to_string();
+                let why = self.database.error(&error).to_string();
                 match error.as_db_error() {
                     // The server has become read-only. Connecting again may find its successor.
                     Some(cause) if *cause.code() == SqlState::READ_ONLY_SQL_TRANSACTION => Failure::Unavailable(why),
@@ -156,7 +177,7 @@ impl Worker {
                     _ => Failure::Unknown(why),
                 }
             }
-            Err(_) => Failure::Unknown(format!("{}: no answer within {STATEMENT_TIMEOUT:?}", self.connector.database)),
+            Err(_) => Failure::Unknown(format!("{}: no answer within {STATEMENT_TIMEOUT:?}", self.database)),
         };
         Err(failure)
     }
@@ -169,7 +190,7 @@ impl Worker {
         if let Some((why, _)) = self.failed.as_ref().filter(|(_, until)| Instant::now() < *until) {
             return Err(why.clone());
         }
-        match self.connector.connect().await {
+        match open(&self.database, &self.table).await {
             Ok(connection) => {
                 self.reconnects.reset();
                 self.failed = None;
@@ -181,6 +202,16 @@ impl Worker {
                 Err(error.to_string())
             }
         }
+    }
+}
+
+/// Returns a new connection, on which the table exists.
+async fn open(database: &Database, table: &Table) -> Result<Connection, BoxError> {
+    let connection = database.connect().await?;
+    match timeout(STATEMENT_TIMEOUT, table.prepare(&connection.client)).await {
+        Ok(Ok(())) => Ok(connection),
+        Ok(Err(error)) => Err(database.error(&error)),
+        Err(_) => Err(format!("{database}: no answer within {STATEMENT_TIMEOUT:?}").into()),
     }
 }
 
@@ -220,7 +251,6 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::storage::EntityKey;
 
     fn save((id, bytes): &(&str, usize)) -> Save {
         let key = EntityKey { entity_type: "account".into(), id: (*id).into() };

@@ -21,13 +21,11 @@ pub(super) enum Failure {
     Client(#[from] Error),
     #[error("no answer within {0:?}; check that it runs and that this machine can reach it")]
     Silent(Duration),
-    #[error("its encoding is {0}, which cannot store every text; use a database with the encoding UTF8")]
-    Encoding(String),
     #[error(
         "a table of the mirror lacks its primary key, as during a restore; let the restore end, or drop the schema"
     )]
     HalfRestored,
-    #[error("{0} is no view of the mirror's present tables; if it is yours, rename it")]
+    #[error("`{}` is no view of the mirror's present tables; if it is yours, rename it", label(.0))]
     StrayView(String),
 }
 

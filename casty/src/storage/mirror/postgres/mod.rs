@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures_util::TryFutureExt;
 use tokio::time::timeout;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Config, NoTls, Socket};
+use tokio_postgres::{Config, Socket};
 
 use self::failure::Failure;
 use self::pool::{Pool, Transaction};
@@ -26,10 +26,7 @@ use self::tables::Tables;
 use self::views::Views;
 use super::{Batch, Position, Sink, SinkError, SinkFuture, Source};
 use crate::base::{label, line};
-use crate::storage::postgres::Database;
-
-/// The default time to reach one of several hosts, before the next one is tried.
-const HOST_WAIT: Duration = Duration::from_secs(3);
+use crate::storage::postgres::{Database, SettingsError};
 
 /// How long rows wait for the creation of missing views.
 const VIEWS_WAIT: Duration = Duration::from_secs(5);
@@ -121,17 +118,18 @@ struct Shared {
 }
 
 impl PostgresSink {
-    /// Returns a sink that connects without TLS. Use this only for a database on the same machine or on a trusted network. `settings` has
-    /// the format of [`tokio_postgres::Config`], as `key=value` pairs or as a URL.
+    /// Returns a sink for the string that your provider hands out: a URL, or `key=value` pairs.
+    ///
+    #[doc = include_str!("../../postgres/settings.md")]
     ///
     /// # Errors
     ///
-    /// Fails if the settings cannot be parsed, or name no host. It does not wait for the database.
+    /// Fails if the settings cannot be parsed or name no host, or if a required file cannot be read. It does not wait for the database.
     pub async fn connect(settings: &str) -> Result<Self, SinkError> {
-        Self::without_tls(settings)
+        Self::new(Database::parse(settings))
     }
 
-    /// Returns a sink that connects with these settings and a TLS implementation, for example from the crate `tokio-postgres-rustls`.
+    /// Returns a sink that connects with these settings and your own TLS, for example from the crate `tokio-postgres-rustls`.
     ///
     /// # Errors
     ///
@@ -141,17 +139,12 @@ impl PostgresSink {
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        Ok(Self::new(Database::new(with_defaults(settings)?, tls)))
+        Self::new(Database::with_tls(settings, tls))
     }
 
-    /// Parses the settings. This is not async, so that the client of the database is compiled with casty.
-    fn without_tls(settings: &str) -> Result<Self, SinkError> {
-        let settings = settings.parse().map_err(SinkError::unavailable)?;
-        Ok(Self::new(Database::new(with_defaults(settings)?, NoTls)))
-    }
-
-    fn new(database: Database) -> Self {
-        Self(Arc::new(Shared { pool: Pool::new(database), lacks_views: AtomicBool::new(false) }))
+    fn new(database: Result<Database, SettingsError>) -> Result<Self, SinkError> {
+        let pool = Pool::new(database.map_err(SinkError::unavailable)?.named("casty mirror"));
+        Ok(Self(Arc::new(Shared { pool, lacks_views: AtomicBool::new(false) })))
     }
 
     /// Begins a transaction in which the tables exist, and belong to this cluster.
@@ -192,19 +185,6 @@ impl PostgresSink {
     fn error(&self, failure: Failure) -> SinkError {
         failure.into_error(self.0.pool.database())
     }
-}
-
-fn with_defaults(mut settings: Config) -> Result<Config, SinkError> {
-    if settings.get_hosts().is_empty() && settings.get_hostaddrs().is_empty() {
-        return Err(SinkError::unavailable("cannot use the settings for PostgreSQL: they name no host; add `host=`"));
-    }
-    if settings.get_connect_timeout().is_none() {
-        settings.connect_timeout(HOST_WAIT);
-    }
-    if settings.get_application_name().is_none() {
-        settings.application_name("casty mirror");
-    }
-    Ok(settings)
 }
 
 impl Sink for PostgresSink {

@@ -14,7 +14,7 @@ use crate::storage::postgres::{Connection, Database};
 /// The most connections of one sink.
 const SINK_CONNECTIONS_MAX: usize = 4;
 
-/// How long it may take to begin a transaction, on an idle or a new connection.
+/// How long it may take to begin a transaction on an open connection.
 const BEGIN_WAIT: Duration = Duration::from_secs(10);
 
 /// Begins a transaction. The settings end with it, because a pooler shares sessions.
@@ -60,7 +60,7 @@ impl Pool {
         let permit = self.permits.acquire().await.map_err(SinkError::unavailable)?;
         let connection = match self.begin_on_idle().await {
             Some(connection) => connection,
-            None => timeout(BEGIN_WAIT, self.begin_on_new()).await.map_err(|_| Failure::Silent(BEGIN_WAIT))??,
+            None => self.begin_on_new().await?,
         };
         Ok(Transaction { pool: self, connection, _permit: permit })
     }
@@ -77,14 +77,10 @@ impl Pool {
     }
 
     async fn begin_on_new(&self) -> Result<Connection, Failure> {
-        let connection = self.database.connect().await?;
-        for row in connection.client.query_typed("SELECT current_setting('server_encoding')", &[]).await? {
-            let encoding: String = row.try_get(0)?;
-            if encoding != "UTF8" {
-                return Err(Failure::Encoding(encoding));
-            }
-        }
-        connection.client.batch_execute(BEGIN).await?;
+        let connection = self.database.connect().await.map_err(SinkError::Unavailable)?;
+        timeout(BEGIN_WAIT, connection.client.batch_execute(BEGIN))
+            .await
+            .map_err(|_| Failure::Silent(BEGIN_WAIT))??;
         Ok(connection)
     }
 }
