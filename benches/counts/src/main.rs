@@ -14,6 +14,7 @@
 //! - `cargo run --release -- mirror` prints the counts of mirrored writes, and fails if one exceeds its goal.
 //! - `cargo run --release -- mirror-lag DATABASE` prints how far PostgreSQL is behind. It replaces the schema `counts_bench`.
 //! - `cargo run --release -- mirror-copy DATABASE` prints the time and the memory of a first copy into that schema.
+//! - `cargo run --release -- mirror-queries DATABASE` compares queries on that schema with a plain table, and fails if one misses its goal.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
@@ -26,6 +27,7 @@ mod import;
 mod load;
 mod mirror;
 mod probe;
+mod queries;
 mod reminders;
 mod restart;
 mod store;
@@ -36,7 +38,7 @@ use casty::prelude::BoxError;
 
 const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `data`, `disk [GROUPS]`, `import`, \
     `flows`, `growth`, `listing`, `mirror`, \
-    `mirror-copy DATABASE`, `mirror-lag DATABASE`, `reminders` or `restart [GROUPS]`";
+    `mirror-copy DATABASE`, `mirror-lag DATABASE`, `mirror-queries DATABASE`, `reminders` or `restart [GROUPS]`";
 
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -54,6 +56,7 @@ fn main() -> Result<(), BoxError> {
         ["mirror"] => counts::check_mirrored(),
         ["mirror-copy", database] => mirror::copies(database),
         ["mirror-lag", database] => mirror::lag(database),
+        ["mirror-queries", database] => queries::check(database),
         ["reminders"] => reminders::report(),
         ["restart"] => restart::report(1),
         ["restart", groups] => restart::report(groups.parse()?),

@@ -22,7 +22,7 @@ use crate::growth::resident_bytes;
 pub const COPY: &str = "measure-copy";
 
 /// The name of the mirror, and of its schema.
-const NAME: &str = "counts_bench";
+pub const NAME: &str = "counts_bench";
 
 const ENTITIES: usize = 50_000;
 const WRITES: usize = 150_000;
@@ -37,7 +37,7 @@ const SAMPLED: usize = 50;
 const LOOK_PERIOD: Duration = Duration::from_millis(10);
 
 /// A mirror keeps trying a failing sink, so a measurement needs a timeout.
-const PATIENCE: Duration = Duration::from_secs(600);
+pub const PATIENCE: Duration = Duration::from_secs(600);
 
 /// A write that the database should get.
 struct Sample {
@@ -47,7 +47,7 @@ struct Sample {
 }
 
 /// Connects to the database, and removes the rows of an earlier run.
-async fn empty_database(settings: &str) -> Result<Client, BoxError> {
+pub async fn empty_database(settings: &str) -> Result<Client, BoxError> {
     let (database, connection) = tokio_postgres::connect(settings, NoTls).await?;
     tokio::spawn(connection);
     database.batch_execute(&format!("DROP SCHEMA IF EXISTS {NAME} CASCADE")).await?;

@@ -135,6 +135,14 @@ impl Level {
     /// The level from which a region sends the outcome of a run with the news of its end.
     pub(crate) const OUTCOME_NEWS: u16 = 4;
 
+    /// The level from which the parts of a batch share one row of positions in PostgreSQL.
+    #[cfg(all(feature = "postgres", feature = "export"))]
+    pub(crate) const FOLDED_POSITIONS: u16 = 4;
+
+    /// The level from which the rows of a mirror have their times as numbers. Release 0.1.3 would change a row, and leave these.
+    #[cfg(all(feature = "postgres", feature = "export"))]
+    pub(crate) const MIRRORED_TIMES: u16 = 4;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

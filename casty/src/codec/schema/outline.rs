@@ -18,6 +18,8 @@ pub(crate) enum Outline {
     /// The type with this Rust name asks what comes next.
     Any(&'static str),
     SystemTime,
+    /// An enum of which some variants have data.
+    Enum,
     /// The outermost struct, with an object that it probably accepts, or `null` if a member has no sample.
     Struct {
         members: Vec<(String, Outline)>,
@@ -55,6 +57,7 @@ impl Schema {
             Kind::F32 | Kind::F64 => Outline::Float,
             Kind::Char | Kind::Text => Outline::Text(node.rust_name),
             Kind::Enum if node.parts.iter().all(is_unit) => Outline::Text(""),
+            Kind::Enum => Outline::Enum,
             Kind::Any => Outline::Any(node.rust_name),
             Kind::Struct if node.name == "SystemTime" => Outline::SystemTime,
             _ => Outline::Other,

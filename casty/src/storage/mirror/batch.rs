@@ -17,6 +17,9 @@ pub struct Batch {
     pub(crate) copy: i64,
     pub(crate) rows: Vec<Row>,
     pub(crate) sweep: Option<Range<i32>>,
+    /// The level of the cluster, which limits the formats of `PostgresSink`.
+    #[cfg_attr(not(all(feature = "postgres", feature = "export")), expect(dead_code))]
+    pub(crate) level: u16,
 }
 
 /// A change of one entity. Applying it twice does no harm, and it may remove something that the sink does not have.

@@ -1,6 +1,7 @@
 //! The systems outside of the cluster that keep a copy of its entities.
 
 mod batch;
+mod outdated;
 mod position;
 #[cfg(all(feature = "postgres", feature = "export"))]
 mod postgres;
@@ -13,6 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 pub use self::batch::{Batch, Change, MapHeader, Row};
+pub(crate) use self::outdated::{OutdatedViews, SharedViews};
 pub use self::position::Position;
 #[cfg(all(feature = "postgres", feature = "export"))]
 pub use self::postgres::PostgresSink;

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::SharedViews;
+
 /// The mirror that calls a sink.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -12,6 +14,7 @@ pub struct Source {
     pub mirror: String,
     /// The entity types as this node's program has them, in the order of their names.
     pub types: Vec<TypeSchema>,
+    pub(crate) outdated_views: SharedViews,
 }
 
 /// An entity type, without its hidden fields and maps.
@@ -36,6 +39,9 @@ pub struct Field {
     pub name: String,
     /// The kind of its values.
     pub kind: ValueKind,
+    /// Whether its type is an enum with data. The fingerprint of a mirror leaves this out, because release 0.1.3 lacks it.
+    #[serde(skip)]
+    pub(crate) is_enum: bool,
 }
 
 /// A map of an entity type.
@@ -48,6 +54,11 @@ pub struct MapSchema {
     pub key: ValueKind,
     /// The kind of its values.
     pub value: ValueKind,
+    /// Whether the keys are enums with data.
+    #[serde(skip)]
+    pub(crate) is_key_enum: bool,
+    #[serde(skip)]
+    pub(crate) is_value_enum: bool,
 }
 
 /// The JSON that the values of a type usually have. Any value may also be `null` or the text `"hidden"`.

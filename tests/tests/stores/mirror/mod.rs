@@ -3,6 +3,7 @@
 mod kinds;
 mod outages;
 mod positions;
+mod queries;
 mod released;
 mod rows;
 mod rules;

@@ -80,3 +80,64 @@ async fn a_cluster_with_another_name_can_neither_read_nor_reset_nor_write() {
     assert!(matches!(sink.write(&batch).await, Err(SinkError::OtherCluster(owner)) if owner == "staging"));
     assert_eq!(sink.positions(&other, 0..i32::MAX).await.unwrap(), Some(Vec::new()));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_small_change_writes_little_also_during_a_long_report() {
+    let Some(stage) = Stage::start().await else { return };
+    let report = stage.client().await;
+    report.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE reports.account").await.unwrap();
+    let measure = || -> Vec<u64> {
+        let sizes = stage.sql("SELECT pg_current_wal_insert_lsn() - '0/0'; SELECT pg_relation_size('casty_positions')");
+        sizes.iter().map(|size| size.parse().unwrap()).collect()
+    };
+
+    let mut logged = Vec::new();
+    let first = measure();
+    let mut last = first.clone();
+    for cents in 1..=9 {
+        stage.accounts.entity("ann").set(cents).await.unwrap();
+        stage.caught_up().await.unwrap();
+        let earlier = std::mem::replace(&mut last, measure());
+        logged.push(last[0] - earlier[0]);
+    }
+    // The server sometimes logs work of its own.
+    logged.sort_unstable();
+    assert!(logged[4] <= 4_000 && last[1] - first[1] <= 8_192, "{logged:?} bytes of WAL, {first:?} and {last:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_halves_of_a_split_continue_and_no_batch_of_their_parent_arrives() {
+    let Some(stage) = Stage::start().await else { return };
+    let book = async |cents| {
+        for id in 0..24 {
+            stage.accounts.entity(id.to_string()).book(cents, 1).await.unwrap();
+        }
+        stage.assert_equals_export().await;
+    };
+    book(1).await;
+    let copies = "SELECT DISTINCT copy FROM casty_entities ORDER BY 1";
+    let before = stage.sql(copies);
+    for (family, first) in [(1, 64), (1, 100), (2, 1)] {
+        stage.cluster.split(family, first).await;
+        stage.caught_up().await.unwrap();
+        book(first.into()).await;
+    }
+    assert_eq!(stage.sql(copies), before);
+
+    stage.mirror.stop();
+    let batches = stage.tap.written.lock().clone();
+    for batch in batches {
+        assert!(matches!(stage.tap.sink.write(&batch).await, Err(SinkError::Conflict)), "{batch:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn positions_that_have_lost_their_first_row_stop_the_mirror_until_a_copy() {
+    let Some(stage) = Stage::start().await else { return };
+    stage.cluster.split(1, 64).await;
+    stage.sql("DELETE FROM casty_positions WHERE part = 0");
+    assert!(matches!(stage.caught_up().await, Err(MirrorError::Stopped { .. })));
+    stage.mirror.copy().await.unwrap();
+    stage.accounts.entity("ann").set(1).await.unwrap();
+    stage.assert_equals_export().await;
+}

@@ -109,11 +109,11 @@ async fn a_refused_sweep_keeps_the_positions() {
     for batch in &batches[..sweep] {
         stage.tap.sink.write(batch).await.unwrap();
     }
-    let positions = "TABLE casty_positions ORDER BY part";
-    let before = stage.sql(positions);
+    let positions = async || stage.tap.sink.positions(batches[sweep].source(), 0..i32::MAX).await.unwrap();
+    let before = positions().await;
     let outcome = stage.tap.sink.write(&batches[sweep]).await;
     assert!(matches!(&outcome, Err(SinkError::Unswept(why)) if !why.contains("777")), "{outcome:?}");
-    assert_eq!(stage.sql(positions), before);
+    assert_eq!(positions().await, before);
     assert_eq!(stage.sql("SELECT count(*) FROM account"), ["2"]);
 }
 

@@ -1,13 +1,15 @@
 //! The views for analysts, also after a deploy.
 
 use casty::mirror::{Field, ValueKind};
+use casty::monitor::{FindingKind, Status};
+use casty_tests::health::{all_is_well, finding_about};
 use casty_tests::log::Log;
 
 use super::*;
 
 impl Stage {
     /// Runs the command for the views of another program.
-    fn deploy(&self, source: &Source) -> Result<String, String> {
+    pub(super) fn deploy(&self, source: &Source) -> Result<String, String> {
         self.mirror.stop();
         self.server.psql(&self.tap.views(source).unwrap())
     }
@@ -19,9 +21,9 @@ impl Stage {
         field
     }
 
-    fn columns(&self, view: &str) -> Vec<String> {
+    pub(super) fn columns(&self, view: &str) -> Vec<String> {
         self.sql(&format!(
-            "SELECT attname || ' ' || atttypid::regtype FROM pg_attribute WHERE attrelid = '{view}'::regclass ORDER BY attnum"
+            "SELECT attname || ' ' || atttypid::regtype FROM pg_attribute WHERE attrelid = '\"{view}\"'::regclass ORDER BY attnum"
         ))
     }
 }
@@ -84,6 +86,60 @@ async fn a_deploy_keeps_grants_and_the_views_of_analysts() {
     source.types[0].name = "own".to_owned();
     let error = stage.deploy(&source).unwrap_err();
     assert!(error.contains("cannot replace reports.own"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_names_each_view_that_another_program_has_left() {
+    let Some(stage) = Stage::start().await else { return };
+    let node = stage.cluster.node(0);
+    let earlier = |change: &dyn Fn(&mut Source)| {
+        let mut source = stage.source();
+        change(&mut source);
+        stage.tap.views(&source).unwrap()
+    };
+    for (script, view, effect) in [
+        (earlier(&|it| it.types[0].fields[0].name = "total".to_owned()), "`account`", "wrong results"),
+        (earlier(&|it| it.types[0].fields[0].kind = ValueKind::Text), "`account`", "wrong results"),
+        // Both kinds have the column `numeric`.
+        (earlier(&|it| it.types[0].maps[0].key = ValueKind::Decimal), "`account_lines`", "wrong results"),
+        (earlier(&|it| it.types[0].maps[0].name = "items".to_owned()), "`account_items`", "wrong results"),
+        (earlier(&|it| it.types[0].fields.truncate(1)), "`account`", "lack a column"),
+    ] {
+        stage.server.psql(&script).unwrap();
+        stage.caught_up().await.unwrap();
+        let finding = finding_about(node, Status::Ok, FindingKind::MirrorViewsOutdated, &[view, effect]).await;
+        assert!(finding.remedy.contains("`casty mirror views reports | psql"), "{finding:?}");
+        let cause = node.monitor().cluster().await.mirrors[0].cause.clone();
+        assert_eq!(cause.is_some_and(|cause| cause.contains(view)), effect == "wrong results");
+
+        stage.server.psql(&stage.mirror.views().unwrap()).unwrap();
+        stage.caught_up().await.unwrap();
+        all_is_well(node).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_script_touches_only_changed_views_and_lets_readers_pass_while_it_waits() {
+    let Some(stage) = Stage::start().await else { return };
+    let report = stage.client().await;
+    report.batch_execute("BEGIN; TABLE reports.account").await.unwrap();
+    let mut source = stage.source();
+    source.types[0].maps[0].key = ValueKind::Text;
+    stage.deploy(&source).unwrap();
+
+    source.types[0].fields.truncate(1);
+    let script = stage.tap.views(&source).unwrap();
+    let deployer = stage.client().await;
+    let deploy = tokio::spawn(async move { deployer.batch_execute(script.split_once('\n').unwrap().1).await });
+    let reader = stage.client().await;
+    let waits = "SELECT FROM pg_stat_activity WHERE wait_event IN ('PgSleep', 'relation')";
+    while reader.query(waits, &[]).await.unwrap().is_empty() {}
+    reader.batch_execute("TABLE reports.account").await.unwrap();
+    assert_eq!(stage.columns("account").len(), 3);
+
+    report.batch_execute("COMMIT").await.unwrap();
+    deploy.await.unwrap().unwrap();
+    assert_eq!(stage.columns("account").len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -220,7 +276,7 @@ async fn a_view_that_misses_the_rows_gets_one_warning() {
 }
 
 /// Returns the statements below a heading of the runbook.
-fn recipe(heading: &str) -> &'static str {
+pub(super) fn recipe(heading: &str) -> &'static str {
     let (_, section) = include_str!("../../../../docs/runbooks/mirrors.md").split_once(heading).unwrap();
     let (_, statements) = section.split_once("<<'SQL'\n").unwrap();
     statements.split_once("\nSQL\n").unwrap().0

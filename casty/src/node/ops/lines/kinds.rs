@@ -17,8 +17,9 @@ use crate::storage::mirror::{Field, ValueKind};
 /// Reads a sample, and returns the JSON that a mirror has for the value. `None` if the type rejects the sample.
 type Echo<'a> = &'a dyn Fn(&Value) -> Option<Value>;
 
-pub(super) fn of<T: Serialize + DeserializeOwned>() -> ValueKind {
-    find(&Outline::of::<T>(), rewrite::<T>)
+/// Returns the description of a field with this name and the type `T`.
+pub(super) fn of<T: Serialize + DeserializeOwned>(name: &str) -> Field {
+    find(name, &Outline::of::<T>(), rewrite::<T>)
 }
 
 /// Reads and writes JSON with functions that a mirror of `T` has anyway.
@@ -27,13 +28,18 @@ fn rewrite<T: Serialize + DeserializeOwned>(json: &str) -> Option<String> {
     legible::write(&value, true)
 }
 
-fn find(outline: &Outline, rewrite: fn(&str) -> Option<String>) -> ValueKind {
+fn find(name: &str, outline: &Outline, rewrite: fn(&str) -> Option<String>) -> Field {
     let _sandbox = Sandbox::enter(Purpose::Trace);
-    confirm(outline, &|sample| {
+    let kind = confirm(outline, &|sample| {
         // The user's code may panic on a sample.
         let written = catch_unwind(AssertUnwindSafe(|| rewrite(&sample.to_string()))).ok()??;
         serde_json::from_str(&written).ok()
-    })
+    });
+    field(name, outline, kind)
+}
+
+fn field(name: &str, outline: &Outline, kind: ValueKind) -> Field {
+    Field { name: name.to_owned(), kind, is_enum: matches!(outline, Outline::Enum) }
 }
 
 fn confirm(outline: &Outline, echo: Echo<'_>) -> ValueKind {
@@ -55,7 +61,7 @@ fn confirm(outline: &Outline, echo: Echo<'_>) -> ValueKind {
         Outline::Text(rust_name) => of_library(rust_name, echo).unwrap_or(ValueKind::Text),
         Outline::Any(rust_name) => of_library(rust_name, echo).unwrap_or(ValueKind::Json),
         Outline::Struct { members, sample } => of_struct(members, sample, echo).unwrap_or(ValueKind::Json),
-        Outline::Other => ValueKind::Json,
+        Outline::Enum | Outline::Other => ValueKind::Json,
     }
 }
 
@@ -85,7 +91,7 @@ fn of_struct(members: &[(String, Outline)], sample: &Value, echo: Echo<'_>) -> O
     }
     let Some(written) = echo(sample).filter(|written| !written.is_null()) else {
         // One member that rejects all samples, such as an enum with a tag, must not cost the others their columns.
-        let fields = members.iter().map(|(name, outline)| Field { name: name.clone(), kind: suggested(outline) });
+        let fields = members.iter().map(|(name, outline)| field(name, outline, suggested(outline)));
         return Some(ValueKind::Struct(fields.collect()));
     };
     if !written.as_object()?.keys().all(is_member) {
@@ -105,7 +111,7 @@ fn of_struct(members: &[(String, Outline)], sample: &Value, echo: Echo<'_>) -> O
             }
         }
         let kind = confirm(outline, &|member| echo_whole(member)?.get(name).cloned());
-        fields.push(Field { name: name.clone(), kind });
+        fields.push(field(name, outline, kind));
     }
     Some(ValueKind::Struct(fields))
 }
@@ -120,7 +126,7 @@ fn suggested(outline: &Outline) -> ValueKind {
         Outline::SystemTime => ValueKind::SystemTime,
         Outline::Text(rust_name) => of_name(rust_name).unwrap_or(ValueKind::Text),
         Outline::Any(rust_name) => of_name(rust_name).unwrap_or(ValueKind::Json),
-        Outline::Struct { .. } | Outline::Other => ValueKind::Json,
+        Outline::Struct { .. } | Outline::Enum | Outline::Other => ValueKind::Json,
     }
 }
 

@@ -17,7 +17,7 @@ use crate::state::json::{self, JsonError, Origin};
 use crate::state::map::{Map, MapField, encode_entry, value_in};
 use crate::state::visit::VisitFields;
 use crate::state::{self, Layout, Persistent, RawMap, SortKey, Value, bytes_of, key_of, masked};
-use crate::storage::mirror::ValueKind;
+use crate::storage::mirror::Field;
 
 /// A persistent field, which may be a map.
 #[derive(Clone, Copy)]
@@ -41,7 +41,8 @@ pub(crate) struct MapType {
 pub(crate) struct ValueType {
     encode: fn(&str, &Self) -> Result<Vec<u8>, JsonError>,
     value: fn(&[u8], bool) -> Result<Value, Opaque>,
-    pub(crate) kind: fn() -> ValueKind,
+    /// Describes a field of this type for a mirror.
+    pub(crate) field: fn(&str) -> Field,
     pub(super) is_self_describing: bool,
     bytes_max: usize,
     origin: Origin,
@@ -148,7 +149,7 @@ impl<A: Persistent> VisitFields<A> for Parts {
         let value = ValueType {
             encode: encode_field::<T>,
             value: value_of::<T>,
-            kind: kinds::of::<T>,
+            field: kinds::of::<T>,
             is_self_describing,
             bytes_max,
             origin: Origin::AnyTool,
@@ -164,7 +165,7 @@ impl<A: Persistent> VisitFields<A> for Parts {
         let value = ValueType {
             encode: encode_value::<V>,
             value: value_of::<V>,
-            kind: kinds::of::<V>,
+            field: kinds::of::<V>,
             is_self_describing: false,
             bytes_max: MAP_VALUE_BYTES_MAX,
             origin: Origin::AnyTool,
@@ -172,7 +173,7 @@ impl<A: Persistent> VisitFields<A> for Parts {
         let key = ValueType {
             encode: encode_key::<K>,
             value: value_of_key::<K>,
-            kind: kinds::of::<K>,
+            field: kinds::of::<K>,
             bytes_max: SORT_KEY_BYTES_MAX,
             ..value
         };

@@ -31,7 +31,11 @@ impl Mirroring {
             set(LAG, "The age of the oldest change that the sink may lack.", sum.lag_ms as f64 / 1_000.0);
             set(WAITING, "The changed rows that wait for the sink.", sum.waiting as f64);
             set(REFUSED, "The rows that the sink has refused, or that cannot be decoded.", sum.refused as f64);
-            set(DEGRADED, "1 if the mirror has stopped, has refused rows, or is late.", is_degraded.into());
+            set(
+                DEGRADED,
+                "1 if the mirror has stopped, has refused rows or wrong views, or is late.",
+                is_degraded.into(),
+            );
         }
         names.retain(|name| mirrors.contains_key(name));
     }

@@ -14,6 +14,7 @@ pub(crate) mod program;
 mod render;
 mod start;
 pub(crate) mod status;
+pub(crate) mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -32,12 +32,14 @@ impl MirroredType for Mirrored {
         let mut schema =
             TypeSchema { name: entity_type.clone(), version: layout.version, fields: Vec::new(), maps: Vec::new() };
         for part in parts.iter().filter(|part| shown.contains(part.name)) {
-            let name = part.name.to_owned();
-            let kind = (part.value.kind)();
-            match part.map {
-                Some(map) => schema.maps.push(MapSchema { name, key: (map.key.kind)(), value: kind }),
-                None => schema.fields.push(Field { name, kind }),
-            }
+            let field = (part.value.field)(part.name);
+            let Some(map) = part.map else {
+                schema.fields.push(field);
+                continue;
+            };
+            let Field { kind: key, is_enum: is_key_enum, .. } = (map.key.field)(part.name);
+            let Field { name, kind: value, is_enum: is_value_enum } = field;
+            schema.maps.push(MapSchema { name, key, value, is_key_enum, is_value_enum });
         }
         schema
     }

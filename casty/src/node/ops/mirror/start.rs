@@ -16,7 +16,7 @@ use crate::codec::{encode, tag};
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
 use crate::node::ops::lines::JsonLines;
-use crate::storage::mirror::{Sink, Source};
+use crate::storage::mirror::{SharedViews, Sink, Source};
 
 /// The default space for the marks of one mirror in one group.
 const MIRROR_BACKLOG_BYTES_MAX: u64 = 64 << 20;
@@ -106,8 +106,8 @@ impl StartMirror {
             types: types.iter().map(|(tag, (_, mirrored))| (*tag, mirrored.maps())).collect(),
             bytes_max: self.bytes_max,
         };
-        let source =
-            Source { cluster: self.mirroring.core.system().name().to_owned(), mirror: self.name, types: schemas };
+        let cluster = self.mirroring.core.system().name().to_owned();
+        let source = Source { cluster, mirror: self.name, types: schemas, outdated_views: SharedViews::default() };
         Ok(Program { sink: self.sink, source: Arc::new(source), shape, types })
     }
 }

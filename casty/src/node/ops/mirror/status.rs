@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::orders::unavailable;
+use super::views::{ViewNotice, WRONG_VIEWS_GRACE};
 use super::{Feed, MirrorError, Mirroring};
 use crate::base::{GroupId, label, line};
 use crate::entity::table::mirrors::MIRRORS_MAX;
@@ -26,7 +27,7 @@ pub struct MirrorReport {
     pub name: String,
     /// The worst state among its groups.
     pub state: MirrorState,
-    /// Why it waits, fails or has stopped.
+    /// Why it waits, fails or has stopped, or which of its views give wrong results.
     pub cause: Option<String>,
     /// The sink has all changes that are older than this, except for refused rows and those that a copy has not reached.
     pub lag_ms: u64,
@@ -96,6 +97,8 @@ pub(super) struct Progress {
     /// The sink has all changes before this time. It is `None` while the feeder waits for the next one.
     pub(super) since_ms: Option<u64>,
     pub(super) obstacle: Option<(Obstacle, Instant)>,
+    /// Since when the copy has been complete, and a view wrong.
+    wrong_views_since: Option<Instant>,
 }
 
 /// The figures of a mirror in one group, or their sum for several.
@@ -115,6 +118,9 @@ pub(crate) struct Figures {
     obstacle: Option<Obstacle>,
     /// For how long there has been an obstacle.
     blocked_ms: u64,
+    /// This travels in the notices of a node, because the other fields have the format of level 3.
+    #[serde(skip)]
+    pub(crate) views: ViewNotice,
 }
 
 /// The figures of the groups that a node leads, for each mirror that it knows.
@@ -185,8 +191,14 @@ impl Figures {
             return Self::blocked(Obstacle::Retired);
         }
         let head = view.head.unwrap_or_default();
-        let progress = feed.progress.lock();
+        let mut progress = feed.progress.lock();
         let (obstacle, since) = progress.obstacle.clone().unzip();
+
+        let views = feed.program.as_ref().map(|program| program.source.outdated_views.get()).unwrap_or_default();
+        let is_due = !views.wrong.is_empty() && head.is_complete();
+        progress.wrong_views_since = is_due.then(|| progress.wrong_views_since.unwrap_or_else(Instant::now));
+        let is_overdue = progress.wrong_views_since.is_some_and(|since| since.elapsed() > WRONG_VIEWS_GRACE);
+
         Self {
             lag_ms: if head.is_behind() { now_ms.saturating_sub(progress.since_ms.unwrap_or(now_ms)) } else { 0 },
             waiting: head.waiting.rows(),
@@ -198,6 +210,7 @@ impl Figures {
             is_active: true,
             obstacle,
             blocked_ms: since.map_or(0, |since| since.elapsed().as_millis() as u64),
+            views: ViewNotice { views, is_overdue },
         }
     }
 
@@ -210,6 +223,7 @@ impl Figures {
         self.has_gap |= other.has_gap;
         self.awaits_copy |= other.awaits_copy;
         self.is_active |= other.is_active;
+        self.views.add(&other.views);
         let rank = |figures: &Self| (figures.obstacle.as_ref().map(Obstacle::state), figures.blocked_ms);
         if rank(other) > rank(self) {
             self.obstacle.clone_from(&other.obstacle);
@@ -227,7 +241,7 @@ impl Figures {
         MirrorReport {
             name: name.to_owned(),
             state,
-            cause,
+            cause: cause.or_else(|| self.views.cause(name)),
             lag_ms: self.lag_ms,
             waiting: self.waiting,
             refused: self.refused,
@@ -300,11 +314,23 @@ impl Figures {
                 &format!("Run `casty mirror refused {name}`, mend the cause, and run `casty mirror wait {name}`."),
             );
         }
+        findings.extend(self.views.findings(&name));
         findings
     }
 }
 
 impl Mirroring {
+    /// Returns the outdated views of the mirrors for which this node leads a group.
+    pub(crate) fn view_notices(&self) -> BTreeMap<String, ViewNotice> {
+        let mut notices = BTreeMap::<_, ViewNotice>::new();
+        for (name, groups) in self.figures() {
+            for figures in groups.values().filter(|figures| figures.views != ViewNotice::default()) {
+                notices.entry(name.clone()).or_default().add(&figures.views);
+            }
+        }
+        notices
+    }
+
     pub(crate) fn figures(&self) -> NodeMirrors {
         let mut mirrors: NodeMirrors =
             self.programs.lock().keys().map(|name| (name.clone(), BTreeMap::new())).collect();

@@ -159,4 +159,6 @@ pub enum FindingKind {
     MirrorStopped,
     /// An operator has retired a mirror.
     MirrorRetired,
+    /// Views of a mirror do not fit the program.
+    MirrorViewsOutdated,
 }

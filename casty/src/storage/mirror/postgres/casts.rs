@@ -3,6 +3,8 @@
 //! During a deploy, a field can have any JSON. One failing cast would fail a whole query, so each cast is guarded by a test that admits only
 //! valid input. Only `CASE` fixes the order of evaluation.
 
+use super::columns::{Column, Place};
+use super::names::literal;
 use crate::storage::mirror::ValueKind;
 
 /// The days of the years 1 to 9999. The second line has the leap days.
@@ -21,8 +23,67 @@ pub(super) struct Cast {
     pub(super) expression: String,
 }
 
+/// A function that reads one kind of time. An index needs it, because PostgreSQL cannot know that the cast is immutable for these texts.
+pub(super) struct TimeFunction {
+    pub(super) name: &'static str,
+    /// The cast of its argument.
+    pub(super) body: Cast,
+}
+
+impl TimeFunction {
+    /// Databases and their indexes have these functions, so another result needs another name.
+    pub(super) fn of(kind: &ValueKind) -> Option<Self> {
+        let name = match kind {
+            ValueKind::Date => "casty_date",
+            ValueKind::DateTime => "casty_timestamp",
+            ValueKind::Timestamp => "casty_timestamptz",
+            ValueKind::SystemTime => "casty_system_time",
+            _ => return None,
+        };
+        Some(Self { name, body: cast(kind, "$1", "($1 #>> '{}')") })
+    }
+}
+
+impl Cast {
+    /// Returns the content of a column. `row` is the name of a row, and `members` that of its column with a JSON object.
+    pub(super) fn of(column: &Column, schema: &str, (row, members): (&str, &str), reads_times: bool) -> Self {
+        let whole = |json: String| (format!("({json} #>> '{{}}')"), json);
+        let (text, json) = match &column.place {
+            Place::Key => whole(format!("{row}.key::jsonb")),
+            Place::Value => whole(format!("{row}.value")),
+            Place::Member(name) => {
+                let name = literal(name);
+                (format!("({row}.{members} ->> {name})"), format!("({row}.{members} -> {name})"))
+            }
+        };
+        if column.is_variant {
+            let name = format!("jsonb_path_query_first({json}, 'strict $.keyvalue().key') #>> '{{}}'");
+            let expression =
+                format!("CASE jsonb_typeof({json}) WHEN 'string' THEN {text} WHEN 'object' THEN {name} END");
+            return Self { sql_type: "text", expression };
+        }
+        let Some(TimeFunction { name, body: Self { sql_type, .. } }) = TimeFunction::of(&column.kind) else {
+            return cast(&column.kind, &json, &text);
+        };
+
+        let parsed = format!("{schema}.{name}({json})");
+        if !reads_times {
+            return Self { sql_type, expression: parsed };
+        }
+        let number = format!("({row}.casty_times -> '{}')::bigint", column.stamp());
+        let local = format!("(timestamp 'epoch' + {number} * interval '1 microsecond')");
+        let stored = if sql_type == "timestamptz" {
+            format!("timezone(interval '0', {local})")
+        } else {
+            format!("{local}::{sql_type}")
+        };
+        let expression = format!("coalesce(CASE WHEN {row}.casty_times_copy = {row}.copy THEN {stored} END, {parsed})");
+        Self { sql_type, expression }
+    }
+}
+
 /// Converts a value, which is given as an expression of the type `jsonb` and as one of the type `text`.
-pub(super) fn cast(kind: &ValueKind, json: &str, text: &str) -> Cast {
+fn cast(kind: &ValueKind, json: &str, text: &str) -> Cast {
     let if_text = |sql_type, pattern: &str| Cast {
         sql_type,
         expression: format!("CASE WHEN {text} ~ '^{pattern}$' THEN {text}::{sql_type} END"),

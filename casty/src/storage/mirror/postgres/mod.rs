@@ -1,12 +1,15 @@
 //! The sink of a mirror in a PostgreSQL database.
 
 mod casts;
+mod columns;
 mod failure;
 mod names;
 mod pool;
+mod positions;
 mod rows;
 mod sweep;
 mod tables;
+mod times;
 mod views;
 
 use std::fmt;
@@ -22,13 +25,14 @@ use tokio_postgres::{Config, Socket};
 
 use self::failure::Failure;
 use self::pool::{Pool, Transaction};
-use self::tables::Tables;
+use self::positions::Positions;
+use self::tables::{Layout, Tables};
 use self::views::Views;
 use super::{Batch, Position, Sink, SinkError, SinkFuture, Source};
 use crate::base::{label, line};
 use crate::storage::postgres::{Database, SettingsError};
 
-/// How long rows wait for the creation of missing views.
+/// How long rows wait for the check of the views.
 const VIEWS_WAIT: Duration = Duration::from_secs(5);
 
 /// A checked [`Sink`] in a PostgreSQL database with the encoding UTF8. It needs the features `postgres` and `export`.
@@ -61,6 +65,9 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// | `uuid::Uuid` | `uuid` |
 /// | Any other type | `jsonb` |
 ///
+/// An enum with data also has a `text` column with the name of its variant, such as `status_variant`. These columns come last. An enum
+/// with `#[serde(tag = "type")]` has none, because `status ->> 'type'` is its variant.
+///
 /// A float column also has NaN and the infinities. Times are cut to microseconds, and a leap second is the last microsecond before it.
 /// A value that does not fit its column is `NULL` there, and the tables still have it. Examples are a date after the year 9999, and a field
 /// whose type a deploy has changed.
@@ -71,11 +78,12 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// A name that is taken gets a `_` at its end, so a field `id` is the column `id_`. A type keeps its name if a map would have the same.
 /// A name above 63 bytes is cut, and ends with a hash.
 ///
-/// The sink creates missing views, and changes none. After a deploy, run `casty mirror views NAME | psql`. In one transaction, this appends
-/// new columns, replaces views that lose or change a column, and drops those of removed types and maps. Owners and grants stay. If one of
-/// your views depends on a view that has to be replaced or dropped, the command names it and fails. casty knows its views by their
-/// comments, so leave these as they are. With another client than `psql`, skip the first line. The sink logs a warning if something else
-/// has the name of a view, or if a view reads a table that you have renamed.
+/// The sink creates missing views, and changes none. When a deploy has made a view outdated, the status names it. Then run
+/// `casty mirror views NAME | psql`. In one transaction, this appends new columns, replaces views that lose or change a column, and drops
+/// those of removed types and maps. It leaves all other views alone, and owners and grants stay. It waits up to five minutes for the queries
+/// that use a changed view, and lets new ones pass meanwhile. If one of your views depends on a view that has to be replaced or dropped,
+/// the command names it and fails. casty knows its views by their comments, so leave these as they are. With another client than `psql`,
+/// skip the first line. The sink logs a warning if something else has the name of a view, or if a view reads a table that you have renamed.
 ///
 /// # Tables
 ///
@@ -83,8 +91,12 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// | --- | --- | --- |
 /// | `casty_entities` | `entity_type`, `id` | `version`, `fields`, `maps` (the `id` and `len` of each), `part`, `copy` |
 /// | `casty_entries` | `entity_type`, `id`, `map`, `key` (JSON as a text) | `value`, `part`, `copy` |
-/// | `casty_positions` | `part` | `position`, `swept` (the `copy` of all its rows, once that is complete) |
+/// | `casty_positions` | `part` | `position` (the first part of a group has it for all), `swept` (the `copy` of all its rows, once that is complete) |
 /// | `casty_cluster` | It has one row. | `name`: other clusters are refused. Change it if you rename the cluster. |
+///
+/// The first two tables also have `casty_times` and `casty_times_copy`, which make the time columns of the views fast. These columns and
+/// the functions that begin with `casty_` are for the views alone. While a table has a `BEFORE` trigger for each row, the sink leaves the
+/// columns empty, and the views read times from the JSON, which is much slower. If you edit a row by hand, set `casty_times` to `NULL`.
 ///
 /// You may add indexes, constraints and triggers. A row that they reject is [refused](crate::mirror::Mirror::refused), and other rows
 /// continue. A dropped table or schema is created and filled again. casty does not notice rows that you change or delete, and
@@ -148,10 +160,10 @@ impl PostgresSink {
     }
 
     /// Begins a transaction in which the tables exist, and belong to this cluster.
-    async fn begin(&self, tables: &Tables, cluster: &str) -> Result<Transaction<'_>, Failure> {
+    async fn begin(&self, tables: &Tables, cluster: &str) -> Result<(Transaction<'_>, Layout), Failure> {
         let transaction = self.0.pool.begin().await?;
         match tables.claim(transaction.client(), cluster).await {
-            Ok(()) => return Ok(transaction),
+            Ok(layout) => return Ok((transaction, layout)),
             Err(failure) if failure.is_missing_table() => transaction.roll_back().await,
             Err(failure) => return Err(failure),
         }
@@ -160,21 +172,29 @@ impl PostgresSink {
         creation.client().batch_execute(&tables.creation()).await?;
         creation.commit().await?;
         let transaction = self.0.pool.begin().await?;
-        tables.claim(transaction.client(), cluster).await?;
-        Ok(transaction)
+        let layout = tables.claim(transaction.client(), cluster).await?;
+        Ok((transaction, layout))
     }
 
-    /// Creates missing views. After a failure, the next check of the positions tries again.
-    async fn add_views(&self, source: &Source) {
-        let adding = async {
+    /// Creates missing views, and tells the status about outdated ones. After a failure, the next check of the positions tries again.
+    async fn check_views(&self, source: &Source) {
+        let checking = async {
+            let views = Views::of(source);
             let transaction = self.0.pool.begin().await?;
-            let stray = Views::of(source).add_missing(transaction.client()).await?;
+            let mut states = views.compare(transaction.client()).await?;
+            if states.has_missing() {
+                // The sink may lack the right to create them.
+                source.outdated_views.set(states.outdated());
+                views.add_missing(transaction.client()).await?;
+                states = views.compare(transaction.client()).await?;
+            }
             transaction.commit().await?;
-            stray.map_or(Ok(()), |name| Err(Failure::StrayView(name)))
+            source.outdated_views.set(states.outdated());
+            states.stray().map_or(Ok(()), |name| Err(Failure::StrayView(name)))
         };
-        let added = timeout(VIEWS_WAIT, adding).await.unwrap_or(Err(Failure::Silent(VIEWS_WAIT)));
-        let has_warned = self.0.lacks_views.swap(added.is_err(), Ordering::Relaxed);
-        if let Err(failure) = added
+        let checked = timeout(VIEWS_WAIT, checking).await.unwrap_or(Err(Failure::Silent(VIEWS_WAIT)));
+        let has_warned = self.0.lacks_views.swap(checked.is_err(), Ordering::Relaxed);
+        if let Err(failure) = checked
             && !has_warned
         {
             let error = self.error(failure);
@@ -191,9 +211,10 @@ impl Sink for PostgresSink {
     fn write<'a>(&'a self, batch: &'a Batch) -> SinkFuture<'a, ()> {
         let writing = async move {
             let tables = Tables::of(batch.source());
-            let transaction = self.begin(&tables, &batch.source().cluster).await?;
-            let old_positions = tables.advance(transaction.client(), batch).await?;
-            let refused = rows::write(transaction.client(), &tables, batch).await?;
+            let (transaction, layout) = self.begin(&tables, &batch.source().cluster).await?;
+            let positions = Positions::of(transaction.client(), &tables, batch.parts());
+            positions.advance(batch).await?;
+            let refused = rows::write(transaction.client(), &tables, layout, batch).await?;
             if !refused.is_empty() {
                 transaction.roll_back().await;
                 return Err(SinkError::Refused(refused).into());
@@ -201,11 +222,11 @@ impl Sink for PostgresSink {
             if let Some(parts) = batch.sweep() {
                 if let Some(why) = sweep::run(transaction.client(), &tables, parts, batch.copy()).await? {
                     // The other deletes must stay, because they may erase personal data.
-                    tables.put_back(transaction.client(), batch.parts(), &old_positions).await?;
+                    positions.put_back(batch).await?;
                     transaction.commit().await?;
                     return Err(SinkError::Unswept(why).into());
                 }
-                tables.set_swept(transaction.client(), batch).await?;
+                positions.set_swept(batch.copy()).await?;
             }
             transaction.commit().await
         };
@@ -215,10 +236,10 @@ impl Sink for PostgresSink {
     fn positions<'a>(&'a self, source: &'a Source, parts: Range<i32>) -> SinkFuture<'a, Option<Vec<Position>>> {
         let reading = async move {
             let tables = Tables::of(source);
-            let transaction = self.begin(&tables, &source.cluster).await?;
-            let positions = tables.positions(transaction.client(), parts).await?;
+            let (transaction, _) = self.begin(&tables, &source.cluster).await?;
+            let positions = Positions::of(transaction.client(), &tables, parts).read().await?;
             transaction.commit().await?;
-            self.add_views(source).await;
+            self.check_views(source).await;
             Ok(Some(positions))
         };
         Box::pin(reading.map_err(|failure| self.error(failure)))
@@ -227,8 +248,8 @@ impl Sink for PostgresSink {
     fn reset<'a>(&'a self, source: &'a Source, parts: Range<i32>) -> SinkFuture<'a, ()> {
         let resetting = async move {
             let tables = Tables::of(source);
-            let transaction = self.begin(&tables, &source.cluster).await?;
-            tables.reset(transaction.client(), parts).await?;
+            let (transaction, _) = self.begin(&tables, &source.cluster).await?;
+            Positions::of(transaction.client(), &tables, parts).reset().await?;
             transaction.commit().await
         };
         Box::pin(resetting.map_err(|failure| self.error(failure)))

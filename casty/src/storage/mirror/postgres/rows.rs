@@ -13,7 +13,9 @@ use tokio_postgres::{Client, Error, ToStatement};
 
 use super::failure::refusal;
 use super::names::{json_without_nul, without_nul};
-use super::tables::Tables;
+use super::tables::{Layout, Tables};
+use super::times;
+use crate::base::Level;
 use crate::storage::mirror::{Batch, Change, MapHeader, Row};
 
 /// The longest id. It leaves room for a key in a row of an index.
@@ -32,22 +34,39 @@ const UNDO_ATTEMPT: &str = "ROLLBACK TO attempt; RELEASE attempt";
 
 /// The rows of a statement, from its [`Columns`]. An array that a kind of change does not need is empty.
 const CHANGED: &str =
-    "unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::text[], $6::text[], $7::bigint[], $8::text[])
-    AS changed (entity_type, id, part, map, key, value, version, maps)";
+    "unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::text[], $6::text[], $7::bigint[], $8::text[], $9::text[])
+    AS changed (entity_type, id, part, map, key, value, version, maps, times)";
+
+/// A row that the database may accept.
+struct Storable<'a> {
+    /// Its place in the batch.
+    index: usize,
+    row: &'a Row,
+    times: Option<String>,
+}
 
 /// Applies the rows. Returns the index and the cause of each refused one. The caller must roll back if there are any.
-pub(super) async fn write(client: &Client, tables: &Tables, batch: &Batch) -> Result<Vec<(usize, String)>, Error> {
+pub(super) async fn write(
+    client: &Client,
+    tables: &Tables,
+    layout: Layout,
+    batch: &Batch,
+) -> Result<Vec<(usize, String)>, Error> {
+    let has_times = layout == Layout::WithTimes && batch.level >= Level::MIRRORED_TIMES;
+    let mut times = if has_times { times::of(batch.source(), batch.rows()) } else { Vec::new() }.into_iter();
+
     let mut refused = Vec::new();
     let mut storable = Vec::new();
     for (index, row) in batch.rows().iter().enumerate() {
+        let times = times.next().flatten();
         match (fault_of_id(row), &row.change) {
-            (None, _) => storable.push((index, row)),
+            (None, _) => storable.push(Storable { index, row, times }),
             (Some(why), Change::Entity { .. } | Change::Entry { .. }) => refused.push((index, why.to_owned())),
             // The entity was never stored, so there is nothing to remove.
             (Some(_), Change::Deleted | Change::MapDropped { .. } | Change::EntryRemoved { .. }) => {}
         }
     }
-    let statements = Statements::new(tables, batch.copy());
+    let statements = Statements::new(tables, layout, batch.copy());
     let deadline = Instant::now() + SEARCH_TIME;
     let mut open = vec![&storable[..]];
     while let Some(rows) = open.pop()
@@ -57,7 +76,7 @@ pub(super) async fn write(client: &Client, tables: &Tables, batch: &Batch) -> Re
         let Err(error) = attempt(client, &statements, rows).await else { continue };
         let why = refusal(&error).ok_or(error)?;
         client.batch_execute(UNDO_ATTEMPT).await?;
-        if let [(index, _)] = rows {
+        if let [Storable { index, .. }] = rows {
             refused.push((*index, why));
         } else if rows.len() <= ROWS_TRIED_ALONE {
             refused.extend(attempt_each(client, &statements, rows).await?);
@@ -78,7 +97,7 @@ fn fault_of_id(row: &Row) -> Option<&'static str> {
 }
 
 /// Applies rows after the savepoint `attempt`, which stays if that fails.
-async fn attempt(client: &Client, statements: &Statements, rows: &[(usize, &Row)]) -> Result<(), Error> {
+async fn attempt(client: &Client, statements: &Statements, rows: &[Storable<'_>]) -> Result<(), Error> {
     let changes = Changes::of(rows);
     client.batch_execute(BEGIN_ATTEMPT).await?;
     for (statement, columns) in changes.steps(statements) {
@@ -91,7 +110,7 @@ async fn attempt(client: &Client, statements: &Statements, rows: &[(usize, &Row)
 async fn attempt_each(
     client: &Client,
     statements: &Statements,
-    rows: &[(usize, &Row)],
+    rows: &[Storable<'_>],
 ) -> Result<Vec<(usize, String)>, Error> {
     let singles: Vec<_> = rows.chunks(1).map(Changes::of).collect();
     let all = Changes::of(rows);
@@ -102,7 +121,7 @@ async fn attempt_each(
     // After a success, the undo finds this new savepoint, and so changes nothing.
     let keep = format!("{KEEP_ATTEMPT}; SAVEPOINT attempt");
     let mut attempts = Vec::new();
-    for ((index, _), changes) in rows.iter().zip(&singles) {
+    for (Storable { index, .. }, changes) in rows.iter().zip(&singles) {
         let mut answers = vec![send(client.batch_execute(BEGIN_ATTEMPT).boxed())];
         for (statement, columns) in changes.steps(statements) {
             answers.push(send(columns.run(client, &prepared[statement]).boxed()));
@@ -142,7 +161,7 @@ struct Statements {
 }
 
 impl Statements {
-    fn new(tables: &Tables, copy: i64) -> Self {
+    fn new(tables: &Tables, layout: Layout, copy: i64) -> Self {
         let schema = &tables.schema;
         let delete = |table: &str, condition: &str| {
             format!(
@@ -150,16 +169,26 @@ impl Statements {
                 WHERE stored.entity_type = changed.entity_type AND stored.id = changed.id {condition}"
             )
         };
+        // After a return to release 0.1.3, rows change and their times do not. These rows then have another copy.
+        let (names, values, updates) = match layout {
+            Layout::WithTimes | Layout::WithEmptyTimes => (
+                ", casty_times, casty_times_copy",
+                format!(", times::jsonb, CASE WHEN times IS NOT NULL THEN {copy} END"),
+                ", casty_times = excluded.casty_times, casty_times_copy = excluded.casty_times_copy",
+            ),
+            Layout::WithoutTimes => Default::default(),
+        };
         let put_entities = format!(
-            "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy)
-            SELECT entity_type, id, version, value::jsonb, maps::jsonb, part, {copy} FROM {CHANGED}
+            "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy{names})
+            SELECT entity_type, id, version, value::jsonb, maps::jsonb, part, {copy}{values} FROM {CHANGED}
             ON CONFLICT (entity_type, id) DO UPDATE
-            SET version = excluded.version, fields = excluded.fields, maps = excluded.maps, part = excluded.part, copy = excluded.copy"
+            SET version = excluded.version, fields = excluded.fields, maps = excluded.maps, part = excluded.part, copy = excluded.copy{updates}"
         );
         let put_entries = format!(
-            "INSERT INTO {schema}.casty_entries (entity_type, id, map, key, value, part, copy)
-            SELECT entity_type, id, map, key, value::jsonb, part, {copy} FROM {CHANGED}
-            ON CONFLICT (entity_type, id, map, key) DO UPDATE SET value = excluded.value, part = excluded.part, copy = excluded.copy"
+            "INSERT INTO {schema}.casty_entries (entity_type, id, map, key, value, part, copy{names})
+            SELECT entity_type, id, map, key, value::jsonb, part, {copy}{values} FROM {CHANGED}
+            ON CONFLICT (entity_type, id, map, key) DO UPDATE
+            SET value = excluded.value, part = excluded.part, copy = excluded.copy{updates}"
         );
         Self {
             delete_entries: delete("casty_entries", ""),
@@ -192,13 +221,14 @@ struct Columns<'a> {
     value: Vec<Cow<'a, str>>,
     version: Vec<i64>,
     maps: Vec<String>,
+    times: Vec<Option<&'a str>>,
 }
 
 impl<'a> Changes<'a> {
-    fn of(rows: &[(usize, &'a Row)]) -> Self {
+    fn of(rows: &'a [Storable<'_>]) -> Self {
         let mut changes = Self::default();
-        for (_, row) in rows {
-            changes.add(row);
+        for Storable { row, times, .. } in rows {
+            changes.add(row, times.as_deref());
         }
         changes
     }
@@ -218,13 +248,14 @@ impl<'a> Changes<'a> {
         steps
     }
 
-    fn add(&mut self, row: &'a Row) {
+    fn add(&mut self, row: &'a Row, times: Option<&'a str>) {
         match &row.change {
             Change::Entity { version, fields, maps } => {
                 self.entities.add(row);
                 self.entities.value.push(json_without_nul(fields));
                 self.entities.version.push(i64::from(*version));
                 self.entities.maps.push(json_of_maps(maps));
+                self.entities.times.push(times);
             }
             Change::Deleted => self.deleted.add(row),
             Change::MapDropped { map } => {
@@ -234,6 +265,7 @@ impl<'a> Changes<'a> {
             Change::Entry { map, key, value } => {
                 self.entries.add_entry(row, *map, key);
                 self.entries.value.push(json_without_nul(value));
+                self.entries.times.push(times);
             }
             Change::EntryRemoved { map, key } => self.removed.add_entry(row, *map, key),
         }
@@ -254,8 +286,8 @@ impl<'a> Columns<'a> {
     }
 
     async fn run<S: ToStatement + Sync + ?Sized>(&self, client: &Client, statement: &S) -> Result<(), Error> {
-        let Self { entity_type, id, part, map, key, value, version, maps } = self;
-        let parameters: [&(dyn ToSql + Sync); 8] = [entity_type, id, part, map, key, value, version, maps];
+        let Self { entity_type, id, part, map, key, value, version, maps, times } = self;
+        let parameters: [&(dyn ToSql + Sync); 9] = [entity_type, id, part, map, key, value, version, maps, times];
         // The statement is prepared in a round trip of its own, and closed within the transaction. So the server counts the session as
         // idle until all parameters have arrived. With `execute_typed`, no timeout would end the session of a node that freezes among them.
         client.execute(statement, &parameters).await.map(drop)

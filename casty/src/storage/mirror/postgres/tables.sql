@@ -15,7 +15,7 @@ BEGIN
         );
     END IF;
     IF 'casty_positions' <> ALL (present) THEN
-        -- A batch updates all rows of a page, and their new versions should fit into that page.
+        -- The new versions of a row should fit into its page.
         CREATE TABLE {schema}.casty_positions (
             part integer PRIMARY KEY,
             position text NOT NULL,
@@ -32,6 +32,8 @@ BEGIN
             maps jsonb NOT NULL,
             part integer NOT NULL,
             copy bigint NOT NULL,
+            casty_times jsonb,
+            casty_times_copy bigint,
             PRIMARY KEY (entity_type, id)
         ) WITH (fillfactor = 85);
         CREATE INDEX ON {schema}.casty_entities (part, copy);
@@ -47,6 +49,8 @@ BEGIN
             value jsonb NOT NULL,
             part integer NOT NULL,
             copy bigint NOT NULL,
+            casty_times jsonb,
+            casty_times_copy bigint,
             PRIMARY KEY (entity_type, id, map, key)
         );
         CREATE INDEX ON {schema}.casty_entries (part, copy);

@@ -214,6 +214,7 @@ impl Link {
             copy: head.copy,
             rows,
             sweep,
+            level: self.mirroring.core.level(),
         };
         loop {
             match self.write(program, &batch).await {

@@ -25,6 +25,9 @@ impl Survey<'_> {
                 };
                 sum.add(&figures.unwrap_or_else(|| Figures::blocked(Obstacle::NoLeader)));
             }
+            for notice in self.vitals.values().filter_map(|vitals| vitals.notices.views.get(*name)) {
+                sum.views.add(notice);
+            }
         }
         mirrors
     }

@@ -12,6 +12,7 @@ use crate::entity::table::{VariantUsers, VersionCounts};
 use crate::entity::{Build, CallCount, LeftOut};
 use crate::net::{CertificateState, WrongSecrets};
 use crate::node::ops::mirror::status::NodeMirrors;
+use crate::node::ops::mirror::views::ViewNotice;
 use crate::node::ops::monitor::view::{Event, HandlerReport, NodeDetails, ProcessReport, TypeReport};
 use crate::node::ops::restore::archive::status::ArchiverState;
 use crate::node::ops::restore::backup::BackupReport;
@@ -166,6 +167,8 @@ pub(crate) type NodeVariants = BTreeMap<(GroupId, u32), VariantUsers>;
 pub(crate) struct Notices {
     pub(crate) losses: Vec<Loss>,
     pub(crate) slow_links: Vec<SlowLink>,
+    /// By the name of their mirror.
+    pub(crate) views: BTreeMap<String, ViewNotice>,
 }
 
 /// A slow link, as the node at one end measures it.
