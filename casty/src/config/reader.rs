@@ -289,7 +289,11 @@ impl<'de> Deserializer<'de> for &Reader<'_> {
         visitor: V,
     ) -> Result<V::Value, Fault> {
         if (name, fields) == ("Duration", &["secs", "nanos"]) {
-            let duration = units::duration(self.text("a duration, such as `10s`")?).map_err(Cause::Invalid)?;
+            let duration = match self.key.ends_with("_keep") {
+                true => units::retention(self.text("a duration, such as `7d`")?),
+                false => units::duration(self.text("a duration, such as `10s`")?),
+            };
+            let duration = duration.map_err(Cause::Invalid)?;
             self.record(format_args!("\"{}\"", humantime::format_duration(duration)));
             let parts = [duration.as_secs(), duration.subsec_nanos().into()];
             return visitor.visit_seq(SeqDeserializer::new(parts.into_iter()));

@@ -32,11 +32,28 @@ pub(super) fn size(text: &str) -> Option<u64> {
     text.parse::<bytesize::ByteSize>().ok().map(|size| size.0).filter(|bytes| *bytes < u64::MAX)
 }
 
+/// The spellings that the errors about a duration suggest.
+#[derive(Clone, Copy)]
+struct Advice {
+    unit: &'static str,
+    instead_of_m: &'static str,
+    examples: &'static str,
+}
+
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
+    duration_with(text, Advice { unit: "s", instead_of_m: "`min`", examples: "`250ms`, `1.5s`, `10m` or `1h 30m`" })
+}
+
+/// Reads how long something is kept. Somebody who followed the usual advice would delete a history.
+pub(super) fn retention(text: &str) -> Result<Duration, String> {
+    duration_with(text, Advice { unit: "d", instead_of_m: "days, such as `90d`", examples: "`7d` or `90d`" })
+}
+
+fn duration_with(text: &str, Advice { unit, instead_of_m, examples }: Advice) -> Result<Duration, String> {
     let text = text.trim();
     let failed = |advice: &str| format!("cannot read `{}` as a duration; {advice}", label(&text));
     if text.split(|char: char| !char.is_alphabetic()).any(|unit| unit == "M") {
-        return Err(failed("`M` can mean minutes or months, so write `min`"));
+        return Err(failed(&format!("`M` can mean minutes or months, so write {instead_of_m}")));
     }
     let mut usual = text.to_lowercase().replace('_', "").replace('μ', "µ");
     for (long, short) in [("millisecond", "ms"), ("microsecond", "us"), ("nanosecond", "ns"), ("msec", "ms")] {
@@ -52,9 +69,9 @@ pub(super) fn duration(text: &str) -> Result<Duration, String> {
         Ok(duration) if !usual.is_empty() => Ok(duration),
         Err(DurationError::NumberOverflow) => Err(failed("it is too long, or finer than a nanosecond")),
         _ if text.starts_with(|char: char| char.is_ascii_digit()) && usual.parse::<f64>().is_ok() => {
-            Err(failed(&format!("add a unit, such as `{}s`", label(&text))))
+            Err(failed(&format!("add a unit, such as `{}{unit}`", label(&text))))
         }
-        _ => Err(failed("write a number and a unit, such as `250ms`, `1.5s`, `10m` or `1h 30m`")),
+        _ => Err(failed(&format!("write a number and a unit, such as {examples}"))),
     }
 }
 

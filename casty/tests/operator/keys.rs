@@ -262,6 +262,16 @@ node_id = "a"
 }
 
 #[test]
+fn the_advice_for_a_retention_deletes_no_history() {
+    for (value, advice) in [("30", "`30d`"), ("3M", "`90d`"), ("long", "`7d`")] {
+        for variable in ["CASTY_ARCHIVE_KEEP", "CASTY_AUDIT_KEEP"] {
+            let errors = errors(node(&load("", &[(variable, value)]))).concat();
+            assert!(errors.contains(advice) && !errors.contains("`min`") && !errors.contains("s`"), "{errors}");
+        }
+    }
+}
+
+#[test]
 fn settings_with_which_no_node_starts_are_refused_in_the_words_of_the_file() {
     let refused = errors(load("data_dir = 'data'", &[]).node(NodeConfig::new("0.0.0.0:8001")));
     let [data_dir, advertise, secret] = &refused[..] else { panic!("{refused:#?}") };
