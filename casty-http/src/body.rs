@@ -24,7 +24,10 @@ use crate::problem::{Kind, Problem};
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// The largest body with lines of an import, in bytes.
-const IMPORT_BYTES_MAX: usize = 30 << 20;
+pub(crate) const IMPORT_BYTES_MAX: usize = 30 << 20;
+
+/// The largest body with a list of ids, in bytes. A million UUIDs fit.
+pub(crate) const IDS_BYTES_MAX: usize = 60 << 20;
 
 /// The content type of JSON lines.
 pub(crate) const JSON_LINES: &str = "application/x-ndjson";
@@ -105,6 +108,7 @@ pub(crate) async fn read_lines(
     headers: &HeaderMap,
     body: axum::body::Body,
     budget: &Budget,
+    bytes_max: usize,
 ) -> Result<Vec<u8>, Problem> {
     let declared = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !declared.is_some_and(|declared| declared.trim().eq_ignore_ascii_case(JSON_LINES)) {
@@ -112,7 +116,7 @@ pub(crate) async fn read_lines(
             format!("cannot read the body: it is not declared as JSON lines; send `Content-Type: {JSON_LINES}`");
         return Err(Problem::new(Kind::UnsupportedMediaType, detail));
     }
-    read(headers, body, budget, IMPORT_BYTES_MAX).await
+    read(headers, body, budget, bytes_max).await
 }
 
 async fn read(
@@ -135,7 +139,11 @@ async fn read(
             let frame = frame.map_err(|error| invalid("the body", error, "send it again"))?;
             let data: &[u8] = frame.data_ref().map_or(&[], |data| data);
             let before = json.capacity();
-            json.reserve(data.len());
+            let needed = json.len() + data.len();
+            if needed > before {
+                // A large body would exceed the budget by doubling its buffer.
+                json.reserve_exact(needed.max(bytes_max.min(2 * before)) - json.len());
+            }
             budget.grow(&mut taken, before, json.capacity())?;
             json.extend_from_slice(data);
         }

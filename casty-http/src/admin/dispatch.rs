@@ -36,7 +36,7 @@ impl Shared {
         let body = match route.input {
             Input::Query => Vec::new(),
             Input::Json | Input::JsonOrArray(_) => read_json(&head.headers, body, &self.budget).await?,
-            Input::Lines => read_lines(&head.headers, body, &self.budget).await?,
+            Input::Lines(bytes_max) => read_lines(&head.headers, body, &self.budget, bytes_max).await?,
         };
         let call = Call {
             head,

@@ -12,6 +12,7 @@ use super::call::{Answer, Call};
 use super::{
     archive, audit, backups, cluster, controls, data, download, entities, erase, mirrors, pages, put_back, runs, stuck,
 };
+use crate::body::{IDS_BYTES_MAX, IMPORT_BYTES_MAX};
 use crate::tokens::Role::{Export, Inspect, Operate, Repair, View};
 
 static ROUTES: &[Route] = &[
@@ -41,7 +42,7 @@ static ROUTES: &[Route] = &[
     get("/api/v1/entities", AtLeast(Inspect), &entities::list),
     get("/api/v1/entity", AtLeast(Inspect), &entities::show),
     get("/api/v1/export", AnyExportRole, &data::export),
-    post("/api/v1/import", AtLeast(Repair), Lines, UnlessDry(InLines), &data::import),
+    post("/api/v1/import", AtLeast(Repair), Lines(IMPORT_BYTES_MAX), UnlessDry(InLines), &data::import),
     post("/api/v1/delete", AtLeast(Repair), JsonOrArray(&["type", "id"]), Always(Named), &entities::delete),
     post("/api/v1/erase", AtLeast(Repair), Json, UnlessDry(Erased), &erase::erase),
     post("/api/v1/compact", AtLeast(Operate), Json, IfPossible, &erase::compact),
@@ -72,7 +73,13 @@ static ROUTES: &[Route] = &[
     post("/api/v1/archive/point", AtLeast(Operate), Json, Never, &archive::point),
     post("/api/v1/archive/verified", AtLeast(Operate), Json, Never, &archive::verified),
     post("/api/v1/archive/report", AtLeast(Operate), Json, Never, &archive::report),
-    post("/api/v1/archive/put-back", AtLeast(Repair), Lines, UnlessDry(WholeType), &put_back::from_archive),
+    post(
+        "/api/v1/archive/put-back",
+        AtLeast(Repair),
+        Lines(IDS_BYTES_MAX),
+        UnlessDry(WholeType),
+        &put_back::from_archive,
+    ),
     post("/api/v1/archive/drop", AtLeast(Repair), Json, Always(Named), &archive::drop_points),
     post("/api/v1/archive/retire", AtLeast(Repair), Json, Always(Named), &archive::retire),
     // Mirrors
@@ -101,8 +108,8 @@ pub(super) enum Input {
     Json,
     /// The same, or an array with the values of these arguments. Only routes that were released with it accept that.
     JsonOrArray(&'static [&'static str]),
-    /// JSON lines. The arguments are in the query.
-    Lines,
+    /// JSON lines of up to this many bytes. The arguments are in the query.
+    Lines(usize),
 }
 
 /// An `async fn(Call) -> Answer`.

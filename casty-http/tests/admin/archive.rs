@@ -329,6 +329,10 @@ async fn a_wrong_request_is_refused_with_its_cause() {
     assert_fails(&bank.lines("archive/written?type=acount&from=latest", None).await, 404, "`acount`");
     assert_fails(&bank.lines("export?at=2020-01-01T14:04Z", None).await, 409, "the first point");
     assert_fails(&bank.put_back("at=latest&all=true", "").await, 403, "allow_repair");
+
+    // A million UUIDs have this size.
+    let ids = format!("\"ann\"{}", " ".repeat(39_000_000));
+    assert_fails(&bank.put_back("at=latest", &ids).await, 403, "allow_repair");
 }
 
 #[message(name = "admin.Turn")]

@@ -33,7 +33,8 @@ pub struct Point {
 }
 
 /// Selects a point. It parses from `latest`, from the id of a point, and from a time with a zone, such as `2026-12-30T14:04Z` or
-/// `2026-12-30 15:04:30+01:00`. A time without a date is one of today in its zone.
+/// `2026-12-30 15:04:30+01:00`. A time without a date is one of today in its zone. A duration, such as `10m`, means that long ago, and the
+/// name of a backup means its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 #[non_exhaustive]
@@ -72,16 +73,25 @@ pub(super) fn token_in(text: &str) -> Option<u64> {
 
 fn time_in(text: &str, now: SystemTime) -> Option<SystemTime> {
     let text = Some(text.to_ascii_uppercase()).filter(|text| text.is_ascii())?;
-    let (local, offset) = match text.strip_suffix('Z').or_else(|| text.strip_suffix("UTC")) {
-        Some(local) => (local, 0),
-        None => {
-            let (local, zone) = text.split_at(text.rfind(['+', '-'])?);
-            (local, offset_in(zone)?)
-        }
-    };
+    let (local, offset) =
+        match text.strip_suffix('Z').or_else(|| text.strip_suffix("UTC")).or_else(|| text.strip_suffix("GMT")) {
+            Some(local) => (local, 0),
+            None => {
+                let (local, zone) = text.split_at(text.rfind(['+', '-'])?);
+                (local, offset_in(zone)?)
+            }
+        };
     let today = shown_time(millis(now).checked_add_signed(offset)?).to_string();
     let local = local.trim_end();
-    let (day, clock) = local.split_once(['T', ' ']).unwrap_or((today.split_once('T')?.0, local));
+    let (day, mut clock) = match local.split_once(['T', ' ']) {
+        // The name of a backup has hyphens instead of colons.
+        Some((day, clock)) if clock.split('-').map(str::len).eq([2; 3]) => (day, clock.replace('-', ":")),
+        Some((day, clock)) => (day, clock.to_owned()),
+        None => (today.split_once('T')?.0, local.to_owned()),
+    };
+    if clock.find(':') == Some(1) {
+        clock.insert(0, '0');
+    }
     // The library would ignore a second zone.
     if !clock.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
         return None;
@@ -89,6 +99,19 @@ fn time_in(text: &str, now: SystemTime) -> Option<SystemTime> {
     let seconds = if clock.len() == "14:04".len() { ":00" } else { "" };
     let local = humantime::parse_rfc3339(&format!("{day}T{clock}{seconds}Z")).ok()?;
     millis(local).checked_add_signed(-offset).map(time_of)
+}
+
+/// Reads a duration before now, such as `10m` or `1h 30m ago`.
+fn ago_in(text: &str, now: SystemTime) -> Option<SystemTime> {
+    let mut sum_ms = 0_u64;
+    let text = text.strip_suffix("ago").unwrap_or(text).trim_end();
+    // The library would read `1 30s` as 130 seconds, and `10M` as months, and can panic when it adds large terms.
+    for term in text.as_bytes().chunk_by(|one, next| !next.is_ascii_digit() || one.is_ascii_digit() || *one == b'.') {
+        let term =
+            str::from_utf8(term).ok().filter(|term| !term.contains('M') && term.contains(char::is_alphabetic))?;
+        sum_ms = sum_ms.checked_add(humantime::parse_duration(term).ok()?.as_millis().try_into().ok()?)?;
+    }
+    millis(now).checked_sub(sum_ms).filter(|_| !text.is_empty()).map(time_of)
 }
 
 /// Returns the milliseconds of an offset such as `+01`, `-0530` or `+01:00`.
@@ -131,9 +154,12 @@ impl FromStr for At {
         if let Ok(id) = text.parse() {
             return Ok(Self::Point(id));
         }
-        let expected =
-            "a time with its zone, such as `2026-12-30T14:04Z` or `15:04+01:00`, the id of a point, or `latest`";
-        time_in(text, SystemTime::now()).map(Self::Time).ok_or_else(|| AtError { text: text.to_owned(), expected })
+        let expected = "a time with its zone, such as `2026-12-30T14:04Z` or `15:04+01:00`, a duration such as `10m`, the id of a point, or `latest`";
+        let now = SystemTime::now();
+        time_in(text, now)
+            .or_else(|| ago_in(text, now))
+            .map(Self::Time)
+            .ok_or_else(|| AtError { text: text.to_owned(), expected })
     }
 }
 
@@ -203,10 +229,25 @@ mod tests {
         for text in ["2026-12-30T14:04Z", "2026-12-30 15:04:00+01:00", "14:04z", "08:34-0530", "14:04:00.000 UTC"] {
             assert_eq!(read(text).as_deref(), Some("2026-12-30T14:04:00.000Z"), "{text}");
         }
+        for text in ["9:04-05", "2026-12-30 9:04:00-05:00", "14:04 GMT", "2026-12-30T14-04-00Z"] {
+            assert_eq!(read(text).as_deref(), Some("2026-12-30T14:04:00.000Z"), "{text}");
+        }
         assert_eq!(read("00:10+01").as_deref(), Some("2026-12-30T23:10:00.000Z"));
         for text in
             ["14:04", "2026-12-30T14:04", "2026-12-10", "2026-02-30T14:04Z", "14:04+1", "14:04+01:00Z", "é-", ""]
         {
+            assert_eq!(read(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_duration_means_that_long_ago() {
+        let now = humantime::parse_rfc3339("2026-12-30T15:34:00Z").unwrap();
+        let read = |text| ago_in(text, now).map(|time| At::Time(time).to_string());
+        for text in ["90m", "1h 30m", "1.5h ago", "90 minutes ago"] {
+            assert_eq!(read(text).as_deref(), Some("2026-12-30T14:04:00.000Z"), "{text}");
+        }
+        for text in ["10", "0", "10M", "1 30s", "ago", "", "99y", "-5m", "14:04"] {
             assert_eq!(read(text), None, "{text}");
         }
     }

@@ -214,12 +214,18 @@ fn ids_in(file: impl BufRead) -> io::Result<Vec<String>> {
         if line.starts_with('\t') {
             return Err(io::Error::other(format!("line {number} has no id before its first tab")));
         } else if line.starts_with(['"', '{']) {
-            let value: Option<Value> = serde_json::Deserializer::from_str(line).into_iter().next().and_then(Result::ok);
+            let mut values = serde_json::Deserializer::from_str(line).into_iter();
+            let value: Option<Value> = values.next().and_then(Result::ok);
             let id = value.as_ref().and_then(|value| value.get("id").unwrap_or(value).as_str());
-            ids.push(
-                id.ok_or_else(|| io::Error::other(format!("line {number} is no JSON string, and has no `id`")))?
-                    .to_owned(),
-            );
+            let id = id.ok_or_else(|| io::Error::other(format!("line {number} is no JSON string, and has no `id`")))?;
+            let rest = line[values.byte_offset()..].trim_start_matches(' ');
+            if !rest.is_empty() && !rest.starts_with('\t') {
+                let why = format!(
+                    "line {number} has more than an id; write one id on each line, and a tab before further columns"
+                );
+                return Err(io::Error::other(why));
+            }
+            ids.push(id.to_owned());
         } else if !line.is_empty() {
             ids.push(line.split('\t').next().unwrap_or(line).trim_end().to_owned());
         }
@@ -237,6 +243,9 @@ mod tests {
         let list: String = ids.iter().map(|id| format!("{}\t3\tdeleted\r\n\n", written_id(id))).collect();
         assert_eq!(ids_in(format!("\u{feff}{list}").as_bytes()).unwrap(), ids);
         assert_eq!(ids_in(&b"{\"id\":\"ann\",\"writes\":3}\nmy shop"[..]).unwrap(), ["ann", "my shop"]);
+        for several in [r#""ann","bob""#, r#""ann" "bob""#, r#"{"id":"ann"},{"id":"bob"}"#] {
+            assert!(ids_in(several.as_bytes()).unwrap_err().to_string().contains("more than an id"), "{several}");
+        }
         assert!(ids_in(&b"ann\n\t2\tdeleted"[..]).is_err());
         assert!(ids_in(&b"\n"[..]).is_err() && ids_in(&b"\"ann"[..]).is_err());
     }
