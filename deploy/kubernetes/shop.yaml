@@ -4,7 +4,7 @@ kind: ConfigMap
 metadata:
   name: shop-archive
 data:
-  # The pods share no volume, so the archive is in S3. Name your own bucket, which must have no rule of expiry.
+  # The pods share no volume, so the archive is in S3. Name your own bucket, in which no rule expires current objects.
   CASTY_ARCHIVE: s3://YOUR-BUCKET/shop
   CASTY_ARCHIVE_KEYS_FILE: /etc/shop/archive.keys
   AWS_REGION: us-east-1

@@ -32,6 +32,9 @@ spec:
                 - casty
                 - archive
                 - verify
+                # Older bases were read in earlier nights, and each download costs money.
+                - --since
+                - 36h
                 - --url
                 - http://shop-admin:9001
                 #https - --ca-file

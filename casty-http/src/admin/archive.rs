@@ -87,8 +87,18 @@ impl Dropped {
             Problem::new(Kind::Unavailable, detail)
         })?;
         answer["other_clusters"] = json!(others);
-        Ok(answer)
+        Ok(with_versions(answer, &monitor).await)
     }
+}
+
+/// Adds to the answer of a deletion that the store of the archive may keep the bytes.
+pub(super) async fn with_versions(mut answer: Value, monitor: &Monitor) -> Value {
+    if let Ok(archive) = monitor.archive()
+        && archive.may_keep_versions().await
+    {
+        answer["may_keep_versions"] = json!(true);
+    }
+    answer
 }
 
 impl OfWritten {

@@ -5,6 +5,7 @@ use casty::text::label;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::archive::with_versions;
 use super::call::{Answer, Call, ok, to_the_end};
 use super::data::Change;
 use crate::problem::Problem;
@@ -26,7 +27,8 @@ impl Erase {
         let Self { r#type, id, texts, dry_run } = self;
         let texts: Vec<_> = texts.iter().map(String::as_str).collect();
         if dry_run {
-            return Ok(json!({ "remains": change.monitor.remains(&r#type, &id, &texts).await? }));
+            let remains = change.monitor.remains(&r#type, &id, &texts).await?;
+            return Ok(with_versions(json!({ "remains": remains }), &change.monitor).await);
         }
         change.lines_of(&r#type)?;
         tracing::warn!(operator = %label(&change.operator), entity_type = %label(&r#type), "an operator erases an entity");
@@ -34,7 +36,7 @@ impl Erase {
         if !remains.is_empty() {
             change.audit.end_as(AuditOutcome::Partial).await;
         }
-        Ok(json!({ "remains": remains }))
+        Ok(with_versions(json!({ "remains": remains }), &change.monitor).await)
     }
 }
 

@@ -258,3 +258,47 @@ fn a_drop_names_the_other_clusters_in_the_archive() {
     let ran = mock.run(&["archive", "drop", "0123456789abcdef", "--yes"]);
     assert!(ran.code == 0 && ran.out.contains("the cluster drill, whose data STAYS"), "{ran:?}");
 }
+
+#[test]
+fn a_drop_and_an_erasure_warn_of_a_bucket_with_versioning() {
+    for (fixture, command) in
+        [("archive-drop", "archive drop --before 10m --yes"), ("erase", "erase account ann --yes")]
+    {
+        let mut versioned = answer(fixture);
+        versioned["may_keep_versions"] = json!(true);
+        for (answer, warns) in [(versioned, true), (answer(fixture), false)] {
+            let ran = Mock::new([ok(answer)]).run(&command.split(' ').collect::<Vec<_>>());
+            assert_eq!(ran.out.contains("noncurrent versions"), warns, "{ran:?}");
+        }
+    }
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn write_bases(folder: &Folder) -> Vec<Point> {
+    fs::create_dir_all(folder.path("archive")).unwrap();
+    let (node, _) =
+        start(config().archive(Archive::new(folder.path("archive")).every(Duration::from_secs(3_600)))).await;
+    let mut bases = Vec::new();
+    for _ in 0..3 {
+        bases.push(node.monitor().archive().unwrap().base().await.unwrap());
+    }
+    bases
+}
+
+#[test]
+fn a_verification_since_a_time_spares_older_objects_unless_the_last_one_has_failed() {
+    let folder = Folder::new();
+    let bases = write_bases(&folder);
+    fs::write(object_of(&folder, bases[0]).1, "damaged").unwrap();
+    let since = At::Time(bases[1].time()).to_string();
+    let ran = run(&folder, &format!("archive verify archive --since {since}"));
+    assert!(ran.code == 0 && ran.out.contains("the recent ones are intact"), "{ran:?}");
+    assert_eq!(run(&folder, "archive verify archive --since 36h").code, 1);
+
+    for (verified_ms, code) in [(json!(bases[2].time_ms), 0), (json!(bases[0].time_ms), 1), (json!(null), 1)] {
+        let archive = with(archive_report(&folder, json!(null), json!([])), [("/verified_ms", verified_ms)]);
+        let mock = Mock::new([ok(with(report(3), [("/archive", archive)])), recorded("archive-verified")]);
+        let ran = mock.run(&["archive", "verify", folder.path("archive").to_str().unwrap(), "--since", &since]);
+        assert_eq!(ran.code, code, "{ran:?}");
+    }
+}

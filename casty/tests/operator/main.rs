@@ -4,6 +4,7 @@
 
 mod addresses;
 mod archive;
+mod bucket;
 mod certs;
 mod commands;
 mod contract;
@@ -20,6 +21,7 @@ mod recover;
 mod routes;
 mod runs;
 mod s3;
+mod s3_troubles;
 mod sections;
 mod sim;
 mod spellings;

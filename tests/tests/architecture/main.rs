@@ -121,7 +121,7 @@ fn only_discovery_names_the_resolver() {
 #[test]
 fn only_the_store_names_the_storage_library() {
     only("redb::", "storage/disk");
-    only("object_store::", "storage/archive/s3.rs");
+    only("object_store::", "storage/archive/s3");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::{env, fs};
 
 use casty::archive::{Archive, TimelineId};
@@ -44,10 +45,12 @@ impl Reading {
             .map_err(|error| Exit::Usage.because(format_args!("{error:?}")))?;
         let uses_role =
             variable("CASTY_ARCHIVE_MACHINE_ROLE").and_then(|value| parse::switch(&value.to_string_lossy()));
-        let progress = Progress::start("listing the archive".to_owned());
+        let progress = Arc::new(Progress::start("listing the archive".to_owned()));
+        let trouble = progress.clone();
         let archive = Archive::new(address)
             .keys(keys.unwrap_or_default())
             .machine_role(uses_role == Some(true))
+            .on_retry(move |error| trouble.set(format!("trying again after: {error}")))
             .on_progress(move |done, all| progress.set(format!("read {done} of {all} objects")));
         Ok(self.timeline.into_iter().fold(archive, Archive::timeline))
     }

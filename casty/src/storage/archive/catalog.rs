@@ -14,7 +14,7 @@ pub(crate) struct Catalog {
 impl Catalog {
     /// Lists a folder of the archive, or all of it.
     pub(crate) async fn read(objects: &Objects, folder: &str) -> Result<Self, ArchiveError> {
-        let first = Self::of(objects.list(folder).await?.iter().filter_map(|path| Place::parse(path)));
+        let first = Self::of(objects.list(folder, None).await?.iter().filter_map(|path| Place::parse(path)));
         if first.timelines.iter().all(|timeline| timeline.missing().is_none()) {
             return Ok(first);
         }
@@ -22,7 +22,14 @@ impl Catalog {
         let is_settled = |(place, name): &(Place, Name)| {
             first.timeline(place.timeline).is_some_and(|known| name.id().number <= known.highest())
         };
-        Ok(Self::of(objects.list(folder).await?.iter().filter_map(|path| Place::parse(path)).filter(is_settled)))
+        Ok(Self::of(objects.list(folder, None).await?.iter().filter_map(|path| Place::parse(path)).filter(is_settled)))
+    }
+
+    /// Lists the points of one timeline from a number on. An archive of a week has too many for a new archiver to wait for all.
+    pub(crate) async fn read_points(objects: &Objects, place: &Place, from: u64) -> Result<Self, ArchiveError> {
+        let after = place.path(format_args!("points/{from:012}"));
+        let paths = objects.list(&place.path("points"), Some(after)).await?;
+        Ok(Self::of(paths.iter().filter_map(|path| Place::parse(path))))
     }
 
     pub(super) fn of(objects: impl Iterator<Item = (Place, Name)>) -> Self {

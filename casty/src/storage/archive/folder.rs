@@ -76,7 +76,7 @@ impl Store for Folder {
         })
     }
 
-    fn list(&self, folder: String) -> Call<'_, Vec<String>> {
+    fn list(&self, folder: String, _: Option<String>) -> Call<'_, Vec<String>> {
         self.run(move |root| {
             let mut paths = Vec::new();
             list(root, &folder, &mut paths)?;

@@ -116,9 +116,10 @@ impl Store for MemoryStore {
         self.answer(self.objects().get(&path).cloned()).boxed()
     }
 
-    fn list(&self, folder: String) -> Call<'_, Vec<String>> {
+    fn list(&self, folder: String, after: Option<String>) -> Call<'_, Vec<String>> {
         let prefix = if folder.is_empty() { folder } else { folder + "/" };
-        self.answer(self.objects().keys().filter(|path| path.starts_with(&prefix)).cloned().collect()).boxed()
+        let is_listed = |path: &&String| path.starts_with(&prefix) && Some(*path) > after.as_ref();
+        self.answer(self.objects().keys().filter(is_listed).cloned().collect()).boxed()
     }
 
     fn delete(&self, path: String) -> Call<'_, ()> {

@@ -116,6 +116,10 @@ impl Name {
         *id
     }
 
+    pub(super) fn is_base(&self) -> bool {
+        matches!(self, Self::Head(Head { kind: Kind::Base, .. }))
+    }
+
     /// Returns as much of a point's name as its id says.
     pub(super) fn pattern_of(id: PointId) -> String {
         format!("points/{:012}-{:016x}-*", id.number, id.token)

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, ready};
 use futures_util::stream::{self, BoxStream};
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use tokio::time::timeout;
 
 use super::content::Item;
@@ -17,10 +17,15 @@ use crate::codec::{decode, encode};
 /// How many objects are fetched at a time. Most points are small, so a restore would mostly wait for round trips.
 const FETCHED_OBJECTS_MAX: usize = 8;
 
+/// How many objects are deleted at a time. Not every compatible store can delete in bulk.
+pub(super) const DELETED_OBJECTS_MAX: usize = 32;
+
 /// A listing may take as long as this many other calls.
 const LISTING_CALLS: u32 = 10;
 
 pub(super) type OnProgress = Arc<dyn Fn(u64, u64) + Send + Sync>;
+
+pub(super) type OnRetry = Arc<dyn Fn(&ArchiveError) + Send + Sync>;
 
 pub(crate) type Call<'a, T> = BoxFuture<'a, Result<T, ArchiveError>>;
 
@@ -35,10 +40,21 @@ pub(crate) trait Store: Send + Sync + 'static {
     fn get(&self, path: String) -> Call<'_, Option<Bytes>>;
 
     /// Returns the paths of all objects below a folder. The empty name stands for the whole archive.
-    fn list(&self, folder: String) -> Call<'_, Vec<String>>;
+    /// It may leave out the paths up to `after`.
+    fn list(&self, folder: String, after: Option<String>) -> Call<'_, Vec<String>>;
 
     /// Succeeds also if there is no such object.
     fn delete(&self, path: String) -> Call<'_, ()>;
+
+    /// Returns whether the store would keep the bytes of this object after its deletion.
+    fn keeps_versions(&self, _path: String) -> Call<'_, bool> {
+        ready(Ok(false)).boxed()
+    }
+
+    /// Returns how long a call repeats its requests.
+    fn trouble_max(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 #[derive(Clone)]
@@ -90,16 +106,22 @@ impl Objects {
         stream::iter(paths).map(get).buffered(FETCHED_OBJECTS_MAX).map(count).boxed()
     }
 
-    pub(super) async fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
-        within(LISTING_CALLS * self.patience, self.store.list(folder.to_owned())).await
+    pub(super) async fn list(&self, folder: &str, after: Option<String>) -> Result<Vec<String>, ArchiveError> {
+        within(LISTING_CALLS * self.patience, self.store.list(folder.to_owned(), after)).await
     }
 
-    /// Deletes objects in their order.
+    /// Deletes objects. The bases go first, in their order, so that no object is missed meanwhile.
     pub(crate) async fn delete(&self, place: &Place, names: &[Name]) -> Result<(), ArchiveError> {
-        for name in names {
-            within(self.patience, self.store.delete(place.path(name))).await?;
+        let delete = |name: Name| within(self.patience, self.store.delete(place.path(name)));
+        let (bases, others): (Vec<Name>, Vec<Name>) = names.iter().partition(|name| name.is_base());
+        for base in bases {
+            delete(base).await?;
         }
-        Ok(())
+        stream::iter(others).map(delete).buffer_unordered(DELETED_OBJECTS_MAX).try_collect().await
+    }
+
+    pub(crate) async fn keeps_versions(&self, path: &str) -> Result<bool, ArchiveError> {
+        within(self.patience, self.store.keeps_versions(path.to_owned())).await
     }
 }
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::folder::Folder;
-use super::objects::{Objects, OnProgress, Store};
+use super::objects::{Objects, OnProgress, OnRetry, Store};
 use super::{ArchiveError, ArchiveKey, TimelineId};
 
 /// The most bytes of log entries that a node keeps for its archive.
 const UNARCHIVED_BYTES_MAX: u64 = 256 << 20;
 
-/// How long the store may take for one object.
+/// How long the store may take for one object, in one attempt.
 const STORE_CALL_MAX: Duration = Duration::from_secs(60);
 
 /// A folder or an S3 address at which a cluster keeps its restore points.
@@ -44,6 +44,8 @@ pub struct Archive {
     keys: Arc<[ArchiveKey]>,
     uses_machine_role: bool,
     on_progress: OnProgress,
+    #[cfg_attr(not(feature = "s3"), allow(dead_code))]
+    on_retry: OnRetry,
 }
 
 /// The times and sizes that only simulations change.
@@ -64,7 +66,8 @@ impl Archive {
     /// Names an existing folder that all nodes share, or `s3://BUCKET/FOLDER`.
     ///
     /// S3 needs the feature `s3`. It takes `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION`,
-    /// `AWS_ENDPOINT_URL` and `AWS_CA_BUNDLE` from the environment.
+    /// `AWS_ENDPOINT_URL`, `AWS_CA_BUNDLE` and `AWS_PROFILE` from the environment. A request that is throttled or gets no answer is
+    /// repeated for two minutes, with a warning in the log.
     pub fn new(address: impl AsRef<OsStr>) -> Self {
         let pace = Pace {
             rest: 60,
@@ -83,6 +86,7 @@ impl Archive {
             folder: String::new(),
             pace,
             on_progress: Arc::new(|_, _| {}),
+            on_retry: Arc::new(|_| {}),
             store: None,
             keys: Arc::default(),
             uses_machine_role: false,
@@ -126,13 +130,20 @@ impl Archive {
         self
     }
 
+    /// Calls `report` with the cause whenever a request to S3 is repeated.
+    #[doc(hidden)]
+    pub fn on_retry(mut self, report: impl Fn(&ArchiveError) + Send + Sync + 'static) -> Self {
+        self.on_retry = Arc::new(report);
+        self
+    }
+
     /// Checks the settings. It makes no call to the store.
     pub(crate) fn open(&self) -> Result<Objects, ArchiveError> {
         let store = self.store.clone().map_or_else(|| self.store_at_address(), Ok)?;
         Ok(Objects {
+            patience: self.pace.patience + store.trouble_max(),
             store,
             keys: self.keys.clone(),
-            patience: self.pace.patience,
             on_progress: self.on_progress.clone(),
         })
     }
@@ -141,7 +152,12 @@ impl Archive {
         let address = self.address.to_string_lossy();
         if let Some(_bucket) = address.strip_prefix("s3://") {
             #[cfg(feature = "s3")]
-            return Ok(Arc::new(super::s3::Bucket::new(_bucket, self.uses_machine_role, self.pace.patience)?));
+            return Ok(Arc::new(super::s3::Bucket::new(
+                _bucket,
+                self.uses_machine_role,
+                self.pace.patience,
+                self.on_retry.clone(),
+            )?));
             #[cfg(not(feature = "s3"))]
             return Err(ArchiveError::invalid("this program cannot reach S3; build it with the feature `s3` of casty"));
         }

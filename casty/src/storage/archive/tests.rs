@@ -103,7 +103,9 @@ fn retention_keeps_the_complete_base_of_each_point_that_it_keeps() {
         let mut timeline = timeline(letters);
         assert_eq!(timeline.needed_for(1_000 * seconds), first, "{letters} for {seconds} s");
         let mut left = names(letters);
-        for deleted in timeline.take_below(first) {
+        // After the bases, the order is free.
+        let (bases, others): (Vec<_>, Vec<_>) = timeline.take_below(first).into_iter().partition(Name::is_base);
+        for deleted in bases.into_iter().chain(others.into_iter().rev()) {
             left.retain(|name| *name != deleted);
             assert_eq!(Timeline::new(place(1), left.clone()).missing(), timeline.missing(), "while deleting");
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
 /// The most calls that run at a time, with those whose callers have given up.
-const STORE_THREADS_MAX: usize = 16;
+const STORE_THREADS_MAX: usize = 48;
 
 #[derive(Clone, Debug)]
 pub(super) struct Threads(Arc<Semaphore>);

@@ -311,14 +311,11 @@ impl Timeline {
         0
     }
 
-    /// Removes the objects below a number, and returns them. The bases come first, so that no object is missed while they are deleted.
+    /// Removes the objects below a number, and returns them.
     pub(crate) fn take_below(&mut self, number: u64) -> Vec<Name> {
         let (old, kept): (Vec<_>, _) = self.names.iter().partition(|name| name.id().number < number);
         *self = Self::new(self.place.clone(), kept);
-        let (mut bases, others): (Vec<_>, Vec<_>) =
-            old.into_iter().partition(|name| matches!(name, Name::Head(Head { kind: Kind::Base, .. })));
-        bases.extend(others);
-        bases
+        old
     }
 
     /// Returns the parts of uploads that have failed long before this point. `running` is a base that is still being written.

@@ -273,3 +273,18 @@ async fn no_node_starts_on_the_remains_of_a_restore() {
     let error = Node::start(insecure("127.0.0.1:0").node_id("first").data_dir(folder.path())).await.unwrap_err();
     assert!(error.to_string().contains("`casty recover` again"), "{error}");
 }
+
+#[tokio::test]
+async fn the_deletion_of_expired_objects_is_logged_with_its_setting() {
+    let log = casty_tests::log::Log::default();
+    let _recording = log.record_with("info");
+    let folder = TempDir::new().unwrap();
+    let archive = Archive::new(folder.path()).every(Duration::from_millis(100)).keep(Duration::from_millis(100));
+    let cluster = Cluster::start_with(1, |config| config.archive(archive.clone())).await;
+
+    let base = handle(cluster.node(0)).base().await.unwrap();
+    report_with(cluster.node(0), |report| report.last.is_some_and(|last| last.time_ms > base.time_ms + 100)).await;
+    handle(cluster.node(0)).base().await.unwrap();
+    let is_logged = || log.lines_with("`archive_keep`").iter().any(|line| line.contains("100ms"));
+    casty_tests::cluster::eventually(DEADLINE, "the deletion is logged", is_logged).await;
+}

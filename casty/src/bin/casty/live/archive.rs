@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use casty::archive::{ArchiveError, At, Point, PointId, TimelineId, TimelineReport, Verification, WrittenEntity};
 use clap::{Args, Subcommand};
@@ -16,6 +16,9 @@ use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
 use crate::output::{self, Exit, Failure, Text, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
+
+pub(super) const VERSIONS_STAY: &str = "The bucket of the archive may have versioning, and then KEEPS the bytes of deleted objects. \
+    Delete its noncurrent versions, or let a rule of the bucket expire them.\n";
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -44,6 +47,9 @@ enum Action {
         /// A folder with room for one backup [default: the temporary folder]
         #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder())]
         scratch: Option<PathBuf>,
+        /// Read older objects only if the restore needs them, as in `--since 36h`. After a failed verification, all are read
+        #[arg(long, value_name = "TIME", value_parser = time)]
+        since: Option<SystemTime>,
         #[command(flatten)]
         reading: Reading,
     },
@@ -87,10 +93,10 @@ pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Fa
     };
     match action {
         Action::List { address, reading } => return list(or_variable(address), reading, access, *wait),
-        Action::Verify { address, scratch, reading } => {
+        Action::Verify { address, scratch, since, reading } => {
             let address = or_variable(address)
                 .ok_or_else(|| Exit::Usage.because("cannot find the archive; name it, or set `CASTY_ARCHIVE`"))?;
-            verify(&address, &scratch.clone().unwrap_or_else(std::env::temp_dir), reading, access, *wait)?;
+            verify(&address, &scratch.clone().unwrap_or_else(std::env::temp_dir), *since, reading, access, *wait)?;
         }
         Action::Point { base } => {
             let admin = access.admin()?;
@@ -109,6 +115,13 @@ pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Fa
         }
     }
     Ok(Exit::Ok)
+}
+
+fn time(text: &str) -> Result<SystemTime, &'static str> {
+    match text.parse() {
+        Ok(At::Time(time)) => Ok(time),
+        _ => Err("expected a duration, such as `36h`, or a time with its zone"),
+    }
 }
 
 fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
@@ -154,6 +167,7 @@ fn list(address: Option<OsString>, reading: &Reading, access: &Access, wait: Dur
 fn verify(
     address: &OsString,
     scratch: &Path,
+    since: Option<SystemTime>,
     reading: &Reading,
     access: &Access,
     wait: Duration,
@@ -169,7 +183,12 @@ fn verify(
     if let Some(own) = own {
         archive = archive.timeline(own.timeline);
     }
-    let verified = block_on(archive.verify(scratch))?;
+    let mut since = since.unwrap_or(UNIX_EPOCH);
+    if let Some(own) = own {
+        // A success must not hide an earlier failure from the status, nor the nights without a verification.
+        since = since.min(UNIX_EPOCH + Duration::from_millis(own.verified_ms.unwrap_or(0)));
+    }
+    let verified = block_on(archive.verify_since(scratch, since))?;
     drop(archive);
     let is_verdict = match &verified {
         Ok(_) | Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. } | ArchiveError::Clones { .. }) => true,
@@ -275,6 +294,8 @@ fn drop_points(
     struct Dropped {
         first: Option<Point>,
         other_clusters: Vec<Text>,
+        #[serde(default)]
+        may_keep_versions: bool,
     }
 
     let (body, lost) = match before {
@@ -294,6 +315,9 @@ fn drop_points(
         text += &format!(
             "The archive also has the cluster {name}, whose data STAYS. If that is a copy of this cluster, stop it, and delete its folder in the archive.\n"
         );
+    }
+    if answer.value.may_keep_versions {
+        text += VERSIONS_STAY;
     }
     admin.print(&answer.json, text)
 }

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::admin::Access;
+use super::archive::VERSIONS_STAY;
 use super::repair::{Target, UNDOS};
 use crate::output::{self, Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
 
@@ -71,6 +72,8 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
     #[derive(Deserialize)]
     struct Erased {
         remains: Vec<Remains>,
+        #[serde(default)]
+        may_keep_versions: bool,
     }
 
     let admin = access.admin()?;
@@ -82,10 +85,14 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
     let body = json!({ "type": target.name, "id": target.id, "texts": texts, "dry_run": dry_run });
     let answer = admin.post_slow::<Erased>("erase", &body, access.timeout.unwrap_or(TIMEOUT))?;
     let remains = &answer.value.remains;
+    let versions = if answer.value.may_keep_versions { VERSIONS_STAY } else { "" };
     if remains.is_empty() {
         let files = "Deleted bytes stay in the files of the nodes until `casty compact` has run.";
         let audit = if *dry_run { "A dry run does not take the id out of the audit record.\n" } else { "" };
-        admin.print(&answer.json, format!("Nothing of {entity} is left in the current data.\n{audit}{files}\n"))?;
+        admin.print(
+            &answer.json,
+            format!("Nothing of {entity} is left in the current data.\n{audit}{files}\n{versions}"),
+        )?;
         return Ok(Exit::Ok);
     }
     let rows = remains.iter().map(|it| {
@@ -99,7 +106,7 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
         Some(last) => format!("Run this command again after {}.", time(last)),
         None => "Run this command again later.".to_owned(),
     };
-    admin.print(&answer.json, format!("{rows}{entity} is not erased yet. {next}\n"))?;
+    admin.print(&answer.json, format!("{rows}{entity} is not erased yet. {next}\n{versions}"))?;
     Ok(Exit::Refused)
 }
 

@@ -32,6 +32,7 @@ pub(super) struct Archive {
     pub(super) last: Option<casty::archive::Point>,
     #[serde(default)]
     pub(super) beginnings: Vec<casty::archive::PointId>,
+    pub(super) verified_ms: Option<u64>,
 }
 
 impl Cluster {

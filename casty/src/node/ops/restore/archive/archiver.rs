@@ -116,8 +116,10 @@ impl Archiving {
         let meta = self.core.host().group(GroupId::META).ok_or(Fault::Replaced)?;
         // After this, the state has all points of earlier archivers.
         meta.confirm(leader).await.map_err(|_| Fault::Replaced)?;
-        let writer =
-            Writer { node: self.clone(), settings: settings.clone(), objects: settings.open()?, place: self.place() };
+        // The next point takes the cause away. Trouble that lasts stops the points, whichever job has met it first.
+        let node = self.clone();
+        let objects = settings.clone().on_retry(move |error| node.note_failure(Job::Point, error)).open()?;
+        let writer = Writer { node: self.clone(), settings: settings.clone(), objects, place: self.place() };
         self.set_awaits_leaders(false);
         let (sender, orders) = mpsc::channel(ARCHIVE_ORDERS_MAX);
         *self.orders.lock() = Some(sender);
@@ -308,7 +310,8 @@ impl Archiver {
         self.base = None;
         let Writer { objects, place, .. } = &*self.writer;
         // The store has higher numbers than the meta group if that has lost entries, or the archive was retired.
-        let listed = Catalog::read(objects, &place.folder).await?.timeline(place.timeline).map_or(0, Timeline::highest);
+        let own = Catalog::read(objects, place.path("").trim_end_matches('/')).await?;
+        let listed = own.timeline(place.timeline).map_or(0, Timeline::highest);
         let previous = self.progress.as_ref().map(|progress| progress.last.id);
         let number = listed.max(previous.map_or(0, |id| id.number)) + 1;
         sleep_until(self.cutter.urgent_from).await;
@@ -401,7 +404,13 @@ impl Archiver {
             progress.gap = Some((self.writer.node.now_ms(), GapCause::Unreadable));
             self.hurry(Job::Base);
         }
+        let first = progress.reach.first.map(|first| first.to_string()).unwrap_or_default();
         self.commit(progress).await?;
+
+        if !expired.is_empty() {
+            let keep = humantime::format_duration(self.writer.settings.keep);
+            tracing::info!(items = expired.len(), point = %line(&first), limit = %line(&keep), "deleting the objects of the archive that are older than `archive_keep`, or dropped; it now begins with this point");
+        }
         let writer = self.writer.clone();
         let deletion = async move { Ok(writer.objects.delete(&writer.place, &expired).await?) };
         self.deletion = Some(Background::spawn(deletion.boxed()));

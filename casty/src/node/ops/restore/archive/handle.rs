@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -18,8 +19,12 @@ use crate::node::cluster::meta::Verdict;
 use crate::node::cluster::meta::archive::{Change, Verified};
 use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::offline::archive::{Scratch, Writes};
+use crate::storage::archive::name::Name;
 use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, At, Point, TimelineId, TimelineReport};
+
+/// How long a store may take to tell whether it keeps versions.
+const VERSIONS_WAIT: Duration = Duration::from_secs(5);
 
 /// The archive of a running cluster. [`Monitor::archive`](crate::monitor::Monitor::archive) returns it.
 #[derive(Clone)]
@@ -71,6 +76,18 @@ impl ClusterArchive {
             let mut names: BTreeSet<_> = self.list().await?.into_iter().map(|timeline| timeline.cluster).collect();
             names.remove(&self.0.place().folder);
             Ok(names.into_iter().collect())
+        }
+        .boxed()
+    }
+
+    /// Returns whether the store may keep the bytes of deleted objects, as a bucket with versioning does. That includes a store that does
+    /// not tell within five seconds.
+    pub fn may_keep_versions(&self) -> BoxFuture<'_, bool> {
+        async move {
+            let (Some(settings), Some(state)) = (&self.0.settings, self.0.state()) else { return false };
+            let path = self.0.place().path(Name::Head(state.progress.last));
+            let asked = timeout(VERSIONS_WAIT, async { settings.open()?.keeps_versions(&path).await }).await;
+            !matches!(asked, Ok(Ok(false)))
         }
         .boxed()
     }
@@ -147,6 +164,7 @@ impl ClusterArchive {
                 );
             }
             let names = timeline.take_below(u64::MAX);
+            tracing::info!(items = names.len(), timeline = %line(&id), "deleting a timeline of the archive");
             objects.delete(&timeline.place, &names).await?;
             self.0.order(Order::Review { dropped: 0 }).await.map(drop)
         }

@@ -91,7 +91,7 @@ impl Writer {
 
     /// Returns whether the meta group has forgotten points, as after a snapshot of the disks. A replaced archiver leaves only one.
     pub(super) async fn is_overtaken(&self, last: Head) -> Result<bool, ArchiveError> {
-        let catalog = Catalog::read(&self.objects, &self.place.folder).await?;
+        let catalog = Catalog::read_points(&self.objects, &self.place, last.id.number).await?;
         let mut points = catalog.timeline(self.place.timeline).into_iter().flat_map(Timeline::points);
         Ok(points.any(|point| point.kind == Kind::Point && point.id.number > last.id.number + 1))
     }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
@@ -28,6 +29,13 @@ pub struct Verification {
     pub rows: u64,
     /// Whether it was also restored from the base before, with the same result. That needs two bases without a gap between them.
     pub is_compared: bool,
+    /// The number of older points and bases that were [not read](Archive::verify_since).
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unread: u64,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// The state of a group, with a hash of its head and of all its rows.
@@ -47,10 +55,20 @@ impl Archive {
     /// Names the first object that is missing or damaged. Fails too if the archive has several timelines, and
     /// [none is chosen](Self::timeline).
     pub fn verify<'a>(&'a self, scratch: &'a Path) -> BoxFuture<'a, Result<Verification, ArchiveError>> {
+        self.verify_since(scratch, UNIX_EPOCH)
+    }
+
+    /// Works like [`verify`](Self::verify), but of the objects before this time, it reads only those that the two restores need. The
+    /// others must still exist. This spares a nightly check from fetching each base again.
+    pub fn verify_since<'a>(
+        &'a self,
+        scratch: &'a Path,
+        since: SystemTime,
+    ) -> BoxFuture<'a, Result<Verification, ArchiveError>> {
         async move {
             let mut timeline = self.list_at(At::Latest).await?;
             loop {
-                let verified = self.verify_listed(&timeline, scratch).await;
+                let verified = self.verify_listed(&timeline, scratch, since).await;
                 let Err(ArchiveError::Missing { .. }) = verified else { return verified };
                 // The cluster may have deleted the oldest objects meanwhile.
                 let earlier = std::mem::replace(&mut timeline, self.list_at(At::Latest).await?);
@@ -62,7 +80,12 @@ impl Archive {
         .boxed()
     }
 
-    async fn verify_listed(&self, timeline: &Timeline, scratch: &Path) -> Result<Verification, ArchiveError> {
+    async fn verify_listed(
+        &self,
+        timeline: &Timeline,
+        scratch: &Path,
+        since: SystemTime,
+    ) -> Result<Verification, ArchiveError> {
         if let Some(object) = timeline.missing() {
             return Err(ArchiveError::Missing { object });
         }
@@ -76,8 +99,8 @@ impl Archive {
             [chain.base, longest.base].contains(head)
                 || longest.points.binary_search_by_key(&head.id, |it| it.id).is_ok()
         };
-        let older: Vec<Head> =
-            timeline.bases().chain(timeline.restorable()).filter(|it| !is_replayed(it)).copied().collect();
+        let others = timeline.bases().chain(timeline.restorable()).filter(|it| !is_replayed(it));
+        let (older, unread): (Vec<Head>, Vec<Head>) = others.partition(|it| it.point().time() >= since);
         let objects = self.open()?;
         let mut older = objects.read(&timeline.place, older);
         while older.try_next().await?.is_some() {}
@@ -93,7 +116,13 @@ impl Archive {
             ));
         }
         let rows = digests.iter().map(|digest| digest.rows).sum();
-        Ok(Verification { timeline: timeline.report(), point, rows, is_compared: expected.is_some() })
+        Ok(Verification {
+            timeline: timeline.report(),
+            point,
+            rows,
+            is_compared: expected.is_some(),
+            unread: unread.len() as u64,
+        })
     }
 
     async fn digests(&self, timeline: &Timeline, chain: Chain, parent: PathBuf) -> Result<Vec<Digest>, ArchiveError> {
@@ -124,11 +153,12 @@ fn digests_in(scratch: &Scratch) -> Result<Vec<Digest>, BoxError> {
 
 impl fmt::Display for Verification {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}\nAll objects are intact. The point {} restores, with {} rows. ",
-            self.timeline, self.point, self.rows
-        )?;
+        let intact = if self.unread == 0 {
+            "All objects are intact"
+        } else {
+            "All objects exist, and the recent ones are intact"
+        };
+        write!(f, "{}\n{intact}. The point {} restores, with {} rows. ", self.timeline, self.point, self.rows)?;
         f.write_str(if self.is_compared {
             "The base before gives the same rows."
         } else {

@@ -1,0 +1,140 @@
+//! The settings for S3, from the variables that begin with `AWS_`, and from a profile of Amazon's tools.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{env, fs, io};
+
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use ureq::http::Uri;
+
+use crate::base::label;
+use crate::storage::archive::ArchiveError;
+
+/// Returns the settings. A profile is read only if there are no other keys.
+pub(super) fn settings(may_ask_for_keys: bool) -> Result<AmazonS3Builder, ArchiveError> {
+    let mut builder = builder_from_environment();
+    if !may_ask_for_keys && builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_none() {
+        builder = with_profile(builder)?;
+    }
+    check(&builder, may_ask_for_keys)?;
+    Ok(builder)
+}
+
+/// Returns a variable, unless it is empty.
+pub(super) fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Reads the variables that begin with `AWS_`. Templates of deployments leave unused ones empty, so these count as missing.
+fn builder_from_environment() -> AmazonS3Builder {
+    let mut builder = AmazonS3Builder::new();
+    for (name, value) in std::env::vars_os() {
+        if let (Some(name), Some(value)) = (name.to_str(), value.to_str())
+            && name.starts_with("AWS_")
+            && let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>()
+        {
+            // An empty endpoint stays an error, because the objects would otherwise go to Amazon.
+            if !value.is_empty() || matches!(key, AmazonS3ConfigKey::Endpoint | AmazonS3ConfigKey::S3Endpoint) {
+                builder = builder.with_config(key, value);
+            }
+        }
+    }
+    builder
+}
+
+fn check(builder: &AmazonS3Builder, may_ask_for_keys: bool) -> Result<(), ArchiveError> {
+    use AmazonS3ConfigKey::{AccessKeyId, Endpoint, Region, S3Endpoint, SecretAccessKey, Token};
+
+    let value = |key| builder.get_config_value(&key);
+    if !may_ask_for_keys && (value(AccessKeyId).is_none() || value(SecretAccessKey).is_none()) {
+        return Err(ArchiveError::invalid(
+            "S3 needs keys; set `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, or `AWS_PROFILE`, or `CASTY_ARCHIVE_MACHINE_ROLE=true` to ask the \
+             metadata service of this machine for them",
+        ));
+    }
+    // These values become parts of headers.
+    if [AccessKeyId, SecretAccessKey, Token, Region]
+        .into_iter()
+        .filter_map(value)
+        .any(|it| !it.chars().all(|it| it.is_ascii_graphic()))
+    {
+        return Err(ArchiveError::invalid(
+            "a key or the region in the variables `AWS_*` has a space or a line break; remove that",
+        ));
+    }
+    let is_url = |text: String| {
+        text.parse().is_ok_and(|uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")))
+            && !text.contains(['@', '?', '#'])
+    };
+    if ![Endpoint, S3Endpoint].into_iter().filter_map(value).all(is_url) {
+        return Err(ArchiveError::invalid("expected `https://HOST` or `http://HOST:PORT` in `AWS_ENDPOINT_URL`"));
+    }
+    Ok(())
+}
+
+fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, ArchiveError> {
+    use AmazonS3ConfigKey::{AccessKeyId, Endpoint, Region, SecretAccessKey, Token};
+
+    let chosen = variable("AWS_PROFILE");
+    let name = chosen.as_deref().unwrap_or("default");
+    let mut profile = BTreeMap::new();
+    let config = read_file("AWS_CONFIG_FILE", "config")?;
+    profile.extend(section(&config, "default").filter(|_| name == "default"));
+    let header = format!("profile {name}");
+    profile.extend(section(&config, &header));
+    let credentials = read_file("AWS_SHARED_CREDENTIALS_FILE", "credentials")?;
+    profile.extend(section(&credentials, name));
+
+    let has_own_keys = profile.contains_key("aws_access_key_id") && !profile.contains_key("role_arn");
+    if !has_own_keys && chosen.is_some() {
+        return Err(ArchiveError::invalid(format_args!(
+            "the profile `{}` is missing, or has no keys of its own; correct `AWS_PROFILE`, or set the variables that \
+             `aws configure export-credentials --format env` prints",
+            label(&name)
+        )));
+    }
+    if !has_own_keys {
+        return Ok(builder);
+    }
+
+    for (name, key) in [
+        ("aws_access_key_id", AccessKeyId),
+        ("aws_secret_access_key", SecretAccessKey),
+        ("aws_session_token", Token),
+        ("region", Region),
+        ("endpoint_url", Endpoint),
+    ] {
+        // A variable comes first, but the keys must be those of one login.
+        let is_set = matches!(key, Region | Endpoint) && builder.get_config_value(&key).is_some();
+        if let Some(value) = profile.get(name).filter(|_| !is_set) {
+            builder = builder.with_config(key, *value);
+        }
+    }
+    Ok(builder)
+}
+
+/// Reads the file that a variable names, or else the one with this name in `~/.aws`. A missing file counts as empty.
+fn read_file(name_of_variable: &str, name: &str) -> Result<String, ArchiveError> {
+    let in_home = || Some(env::home_dir()?.join(".aws").join(name));
+    let Some(path) = variable(name_of_variable).map(PathBuf::from).or_else(in_home) else { return Ok(String::new()) };
+    match fs::read_to_string(path) {
+        Ok(text) => Ok(text),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+        Err(error) => Err(ArchiveError::invalid(format_args!(
+            "cannot read the file `{name}` of Amazon's tools: {error}; make it readable, and save it as UTF-8"
+        ))),
+    }
+}
+
+/// Iterates over the settings in a section of an INI file.
+fn section<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = (String, &'a str)> {
+    let mut is_inside = false;
+    text.trim_start_matches('\u{feff}').split(['\n', '\r']).filter_map(move |line| {
+        if let Some((header, _)) = line.trim().strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+            is_inside = header.trim() == name;
+        }
+        let (key, value) = line.split_once('=').filter(|_| is_inside)?;
+        // No value has a space, so a comment may follow.
+        Some((key.trim().to_lowercase(), value.split_whitespace().next()?))
+    })
+}
