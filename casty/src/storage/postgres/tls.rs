@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature, verify_tls13_signature_with_raw_key,
+};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -14,6 +16,7 @@ use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
 use x509_cert::der::oid::db::{rfc4519::COMMON_NAME, rfc5280::ID_CE_SUBJECT_ALT_NAME};
 use x509_cert::der::{Decode, Encode};
+use x509_cert::time::Validity;
 use x509_cert::{Certificate, TbsCertificate};
 
 use super::SettingsError;
@@ -156,11 +159,10 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(trusted) = &self.trusted else { return Ok(ServerCertVerified::assertion()) };
-        let content = content_of(certificate)?;
 
         if trusted.certificates.contains(certificate) {
             // A self-signed certificate usually says that it is a CA, and rustls accepts none of these from a server.
-            let (from, until) = (content.validity.not_before, content.validity.not_after);
+            let Validity { not_before: from, not_after: until } = content_of(certificate)?.validity;
             if !(from.to_unix_duration().as_secs()..=until.to_unix_duration().as_secs()).contains(&now.as_secs()) {
                 return Err(CertificateError::Expired.into());
             }
@@ -175,7 +177,9 @@ impl ServerCertVerifier for Verifier {
             )?;
         }
 
-        if self.checks_name && !has_only_common_name(&content, &name.to_str()) {
+        let is_common_name =
+            || content_of(certificate).is_ok_and(|content| has_only_common_name(&content, &name.to_str()));
+        if self.checks_name && !is_common_name() {
             verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -196,6 +200,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        if ParsedCertificate::try_from(certificate).is_ok() {
+            return verify_tls13_signature(message, certificate, signature, &self.algorithms);
+        }
+
         // rustls cannot read a certificate of version 1, which `openssl x509 -req` writes.
         let key =
             content_of(certificate)?.subject_public_key_info.to_der().map_err(|_| CertificateError::BadEncoding)?;

@@ -26,7 +26,7 @@ use tokio_postgres::{Config, Socket};
 use self::failure::Failure;
 use self::pool::{Pool, Transaction};
 use self::positions::Positions;
-use self::tables::{Layout, Tables};
+use self::tables::{Tables, TimeColumns};
 use self::views::Views;
 use super::{Batch, Position, Sink, SinkError, SinkFuture, Source};
 use crate::base::{label, line};
@@ -160,10 +160,10 @@ impl PostgresSink {
     }
 
     /// Begins a transaction in which the tables exist, and belong to this cluster.
-    async fn begin(&self, tables: &Tables, cluster: &str) -> Result<(Transaction<'_>, Layout), Failure> {
+    async fn begin(&self, tables: &Tables, cluster: &str) -> Result<(Transaction<'_>, TimeColumns), Failure> {
         let transaction = self.0.pool.begin().await?;
         match tables.claim(transaction.client(), cluster).await {
-            Ok(layout) => return Ok((transaction, layout)),
+            Ok(time_columns) => return Ok((transaction, time_columns)),
             Err(failure) if failure.is_missing_table() => transaction.roll_back().await,
             Err(failure) => return Err(failure),
         }
@@ -172,8 +172,8 @@ impl PostgresSink {
         creation.client().batch_execute(&tables.creation()).await?;
         creation.commit().await?;
         let transaction = self.0.pool.begin().await?;
-        let layout = tables.claim(transaction.client(), cluster).await?;
-        Ok((transaction, layout))
+        let time_columns = tables.claim(transaction.client(), cluster).await?;
+        Ok((transaction, time_columns))
     }
 
     /// Creates missing views, and tells the status about outdated ones. After a failure, the next check of the positions tries again.
@@ -211,10 +211,10 @@ impl Sink for PostgresSink {
     fn write<'a>(&'a self, batch: &'a Batch) -> SinkFuture<'a, ()> {
         let writing = async move {
             let tables = Tables::of(batch.source());
-            let (transaction, layout) = self.begin(&tables, &batch.source().cluster).await?;
+            let (transaction, time_columns) = self.begin(&tables, &batch.source().cluster).await?;
             let positions = Positions::of(transaction.client(), &tables, batch.parts());
             positions.advance(batch).await?;
-            let refused = rows::write(transaction.client(), &tables, layout, batch).await?;
+            let refused = rows::write(transaction.client(), &tables, time_columns, batch).await?;
             if !refused.is_empty() {
                 transaction.roll_back().await;
                 return Err(SinkError::Refused(refused).into());

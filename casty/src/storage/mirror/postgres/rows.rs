@@ -13,7 +13,7 @@ use tokio_postgres::{Client, Error, ToStatement};
 
 use super::failure::refusal;
 use super::names::{json_without_nul, without_nul};
-use super::tables::{Layout, Tables};
+use super::tables::{Tables, TimeColumns};
 use super::times;
 use crate::base::Level;
 use crate::storage::mirror::{Batch, Change, MapHeader, Row};
@@ -49,10 +49,10 @@ struct Storable<'a> {
 pub(super) async fn write(
     client: &Client,
     tables: &Tables,
-    layout: Layout,
+    time_columns: TimeColumns,
     batch: &Batch,
 ) -> Result<Vec<(usize, String)>, Error> {
-    let has_times = layout == Layout::WithTimes && batch.level >= Level::MIRRORED_TIMES;
+    let has_times = time_columns == TimeColumns::Filled && batch.level >= Level::MIRRORED_TIMES;
     let mut times = if has_times { times::of(batch.source(), batch.rows()) } else { Vec::new() }.into_iter();
 
     let mut refused = Vec::new();
@@ -66,7 +66,7 @@ pub(super) async fn write(
             (Some(_), Change::Deleted | Change::MapDropped { .. } | Change::EntryRemoved { .. }) => {}
         }
     }
-    let statements = Statements::new(tables, layout, batch.copy());
+    let statements = Statements::new(tables, time_columns, batch.copy());
     let deadline = Instant::now() + SEARCH_TIME;
     let mut open = vec![&storable[..]];
     while let Some(rows) = open.pop()
@@ -161,7 +161,7 @@ struct Statements {
 }
 
 impl Statements {
-    fn new(tables: &Tables, layout: Layout, copy: i64) -> Self {
+    fn new(tables: &Tables, time_columns: TimeColumns, copy: i64) -> Self {
         let schema = &tables.schema;
         let delete = |table: &str, condition: &str| {
             format!(
@@ -170,13 +170,13 @@ impl Statements {
             )
         };
         // After a return to release 0.1.3, rows change and their times do not. These rows then have another copy.
-        let (names, values, updates) = match layout {
-            Layout::WithTimes | Layout::WithEmptyTimes => (
+        let (names, values, updates) = match time_columns {
+            TimeColumns::Filled | TimeColumns::Unused => (
                 ", casty_times, casty_times_copy",
                 format!(", times::jsonb, CASE WHEN times IS NOT NULL THEN {copy} END"),
                 ", casty_times = excluded.casty_times, casty_times_copy = excluded.casty_times_copy",
             ),
-            Layout::WithoutTimes => Default::default(),
+            TimeColumns::Missing => Default::default(),
         };
         let put_entities = format!(
             "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy{names})

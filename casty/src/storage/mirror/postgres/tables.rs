@@ -29,12 +29,12 @@ const BEFORE_EACH_ROW: u8 = 0b11;
 
 /// Whether the rows have columns for their [times](super::times).
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Layout {
-    WithTimes,
+pub(super) enum TimeColumns {
+    Filled,
     /// The columns stay empty, because a trigger may change a time, for example to mask it.
-    WithEmptyTimes,
+    Unused,
     /// The tables of release 0.1.3 get the columns from the script for the views.
-    WithoutTimes,
+    Missing,
 }
 
 pub(super) struct Tables {
@@ -70,21 +70,21 @@ impl Tables {
     }
 
     /// Makes the tables belong to a cluster, unless they have one. Fails if that is another cluster, or if a table is missing or incomplete.
-    pub(super) async fn claim(&self, client: &Client, cluster: &str) -> Result<Layout, Failure> {
+    pub(super) async fn claim(&self, client: &Client, cluster: &str) -> Result<TimeColumns, Failure> {
         let schema = &self.schema;
         let cluster = without_nul(cluster);
-        let (mut owner, layout) = self.inspect(client).await?;
+        let (mut owner, time_columns) = self.inspect(client).await?;
         if owner.is_none() {
             let claim = format!("INSERT INTO {schema}.casty_cluster (name) VALUES ($1) ON CONFLICT DO NOTHING");
             client.execute_typed(&claim, &[(&cluster, Type::TEXT)]).await?;
             (owner, _) = self.inspect(client).await?;
         }
         let owner = owner.ok_or(SinkError::Conflict)?;
-        if owner == cluster { Ok(layout) } else { Err(SinkError::OtherCluster(owner).into()) }
+        if owner == cluster { Ok(time_columns) } else { Err(SinkError::OtherCluster(owner).into()) }
     }
 
-    /// Returns the cluster to which the tables belong, and their layout.
-    async fn inspect(&self, client: &Client) -> Result<(Option<String>, Layout), Failure> {
+    /// Returns the cluster to which the tables belong, and whether they have columns for times.
+    async fn inspect(&self, client: &Client) -> Result<(Option<String>, TimeColumns), Failure> {
         let schema = &self.schema;
         let tables = TABLES.map(|table| self.oid_of(table)).join(", ");
         // This reads all tables, so that an idle mirror notices a dropped or forbidden one too.
@@ -99,12 +99,12 @@ impl Tables {
         );
         match client.query_typed(&read, &[]).await?.first() {
             Some(row) if row.try_get::<_, bool>(0)? => {
-                let layout = match (row.try_get(2)?, row.try_get(3)?) {
-                    (true, false) => Layout::WithTimes,
-                    (true, true) => Layout::WithEmptyTimes,
-                    (false, _) => Layout::WithoutTimes,
+                let time_columns = match (row.try_get(2)?, row.try_get(3)?) {
+                    (true, false) => TimeColumns::Filled,
+                    (true, true) => TimeColumns::Unused,
+                    (false, _) => TimeColumns::Missing,
                 };
-                Ok((row.try_get(1)?, layout))
+                Ok((row.try_get(1)?, time_columns))
             }
             // A restore adds the keys after the rows, and would fail on any row that the sink has added meanwhile.
             _ => Err(Failure::HalfRestored),
