@@ -36,6 +36,6 @@ pub use admin::{Admin, Operator, Show, ShowError};
 pub use api::*;
 pub use body::Body;
 pub use run::{App, run};
-pub use server::{BindError, Server};
+pub use server::{BindError, Server, Stopping};
 pub use tokens::Role;
 pub use watched::FileError;

@@ -3,9 +3,12 @@
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use axum::response::Response;
+use casty::monitor::Monitor;
 use exporter::{Matcher, PrometheusBuilder, PrometheusHandle};
-use http::StatusCode;
 use metrics::{Counter, Gauge, Histogram};
+
+use crate::problem::Limit;
 
 const LAST_BACKUP: &str = "casty_backup_last_success_timestamp_seconds";
 const REQUESTS: &str = "casty_http_requests_total";
@@ -37,6 +40,8 @@ pub(crate) fn open_streams() -> Gauge {
 /// The metrics of one server. They have the label `port`.
 pub(crate) struct ServerMeters {
     port: String,
+    /// Learns of the limits that turn callers away.
+    monitor: Option<Monitor>,
     /// The counter of each status, once a response has had it.
     requests: Box<[OnceLock<Counter>]>,
     request_time: Histogram,
@@ -46,7 +51,7 @@ pub(crate) struct ServerMeters {
 }
 
 impl ServerMeters {
-    pub(crate) fn new(port: u16) -> Self {
+    pub(crate) fn new(port: u16, monitor: Option<Monitor>) -> Self {
         metrics::describe_counter!(REQUESTS, "Answered HTTP requests, by status.");
         metrics::describe_histogram!(
             REQUEST_TIME,
@@ -63,10 +68,16 @@ impl ServerMeters {
             closed_idle: metrics::counter!(SHED, "port" => port.clone(), "reason" => "idle"),
             refused: metrics::counter!(SHED, "port" => port.clone(), "reason" => "refused"),
             port,
+            monitor,
         }
     }
 
-    pub(crate) fn answered(&self, status: StatusCode, took: Duration) {
+    pub(crate) fn answered(&self, response: &Response, took: Duration) {
+        if let (Some(monitor), Some(limit)) = (&self.monitor, response.extensions().get::<Limit>()) {
+            monitor.note_http_limit(&format!("{limit} on port {}", self.port), limit.remedy());
+        }
+
+        let status = response.status();
         self.request_time.record(took);
         if let Some(counter) = self.requests.get(usize::from(status.as_u16())) {
             let register =

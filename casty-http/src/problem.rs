@@ -72,6 +72,29 @@ pub(crate) enum Applied {
     Unknown,
 }
 
+/// A limit that has turned a caller away, with its value. It is an extension of the response, from which the status learns of it.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub(crate) enum Limit {
+    #[error("{0} connections")]
+    Connections(usize),
+    #[error("{0} connections with streams or sockets")]
+    StreamConnections(usize),
+    #[error("{0} open requests with HTTP/2")]
+    Requests(usize),
+    #[error("{0} streams")]
+    Streams(usize),
+}
+
+impl Limit {
+    pub(crate) fn remedy(self) -> &'static str {
+        match self {
+            Self::Connections(_) | Self::StreamConnections(_) => "Raise `http.connections_max`, or add nodes.",
+            Self::Requests(_) => "Find the calls that are slow, or add nodes.",
+            Self::Streams(_) => "Raise `Api::streams_max`, or add nodes.",
+        }
+    }
+}
+
 /// An error that is sent to the caller.
 #[derive(Debug)]
 pub(crate) struct Problem {
@@ -84,11 +107,18 @@ pub(crate) struct Problem {
     pub(crate) error: Option<Box<RawValue>>,
     /// The name and the value of a header that says how to correct the request.
     pub(crate) header: Option<(&'static str, &'static str)>,
+    pub(crate) limit: Option<Limit>,
 }
 
 impl Problem {
     pub(crate) fn new(kind: Kind, detail: impl Into<String>) -> Self {
-        Self { kind, status: kind.describe().0, detail: detail.into(), applied: None, error: None, header: None }
+        let status = kind.describe().0;
+        Self { kind, status, detail: detail.into(), applied: None, error: None, header: None, limit: None }
+    }
+
+    pub(crate) fn at_limit(action: &str, limit: Limit) -> Self {
+        let detail = format!("cannot {action}: the server has its limit of {limit}; try again later");
+        Self { limit: Some(limit), ..Self::new(Kind::Unavailable, detail) }
     }
 
     pub(crate) fn with_header(self, name: &'static str, value: &'static str) -> Self {

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -19,10 +20,10 @@ use super::auth::{Auth, Call};
 use super::key::IDEMPOTENCY_KEY;
 use super::places::{Place, Places};
 use super::route::Answer;
-use crate::problem::{Kind, Problem};
+use crate::problem::{Kind, Limit, Problem};
 use crate::server::Stopping;
 
-pub(super) const EVENT_STREAM: &str = "text/event-stream";
+pub(crate) const EVENT_STREAM: &str = "text/event-stream";
 
 /// The most open streams of an `Api`, by default.
 pub(super) const EVENT_STREAMS_MAX: usize = 256;
@@ -59,11 +60,8 @@ impl Streams {
         if call.0.head.method == Method::HEAD {
             return Ok(response(Body::from_stream(stream::empty::<Result<Bytes, Infallible>>())));
         }
-        let (place, closed) = self.take_place(caller, usize::MAX).ok_or_else(|| {
-            let detail =
-                format!("cannot open the stream: the server has its limit of {}; try again later", self.places.limit);
-            Problem::new(Kind::Unavailable, detail)
-        })?;
+        let refusal = || Problem::at_limit("open the stream", Limit::Streams(self.places.limit));
+        let (place, closed) = self.take_place(caller, usize::MAX).ok_or_else(refusal)?;
         let comment_at = Instant::now() + COMMENT_PERIOD;
         let events = Events { answers, auth: auth.clone(), call, closed, comment_at, _place: place };
         let events =
@@ -96,11 +94,13 @@ impl Refusal {
 
     pub(crate) fn respond(self, problem: Problem) -> Response {
         let problem = problem.or_not_applied(self.has_key);
+        let limit = problem.limit.map(Extension);
         // An `EventSource` gives up for good at any status but 200. It connects again after a stream that has ended.
         if self.takes_only_events && problem.kind == Kind::Unavailable {
-            return response(event("retry: 3000\nevent: problem\n", &problem.to_json()).into());
+            return (limit, response(event("retry: 3000\nevent: problem\n", &problem.to_json()).into()))
+                .into_response();
         }
-        problem.into_response()
+        (limit, problem).into_response()
     }
 }
 

@@ -51,7 +51,7 @@ pub use self::auth::{Auth, Call, Denied};
 pub use self::callers::Callers;
 use self::cors::Origins;
 pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
-pub(crate) use self::events::Refusal;
+pub(crate) use self::events::{EVENT_STREAM, Refusal};
 use self::events::{EVENT_STREAMS_MAX, Streams};
 use self::fault::Fault;
 pub use self::fault::RouteError;

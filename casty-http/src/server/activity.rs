@@ -5,16 +5,20 @@
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::Stopping;
 use super::streams::set_unread;
 
 /// The most bytes of a request line and its headers.
@@ -28,6 +32,9 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 
 /// How long an idle connection stays open when the server stops. A request may be on its way.
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a stream or a socket stays open when the server stops, for its last words.
+const LAST_WORDS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a client may read nothing of a response.
 pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,15 +60,27 @@ pub(super) struct Activity {
     stalled_since: Option<Instant>,
     /// Whether the headers of a request have exceeded their limit.
     pub(super) is_head_too_large: bool,
-    /// `None` with HTTP/1.1.
-    http2: Option<Http2>,
+    is_http2: bool,
+    /// Wakes the connection, because other tasks change its deadline: the requests with HTTP/2, and the owner of an upgraded socket.
+    waker: Option<Waker>,
+    /// The place among the connections with streams, which all its streams share.
+    stream_place: Weak<OwnedSemaphorePermit>,
+    upgraded: Option<Upgraded>,
 }
 
-/// With HTTP/2, each request has a task of its own.
-#[derive(Default)]
-struct Http2 {
-    /// Wakes the connection, because the tasks change its deadline.
-    waker: Option<Waker>,
+/// A connection that a route has taken over, as for a WebSocket.
+struct Upgraded {
+    _place: Option<Arc<OwnedSemaphorePermit>>,
+    /// Whether the server has given the connection up. The route then gets errors, and drops it.
+    is_cut_off: bool,
+    /// The tasks that wait to read and to write.
+    wakers: [Option<Waker>; 2],
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    Read,
+    Write,
 }
 
 pub(super) type Shared = Arc<Mutex<Activity>>;
@@ -76,18 +95,26 @@ impl Activity {
             idle_timeout: HEAD_TIMEOUT,
             stalled_since: None,
             is_head_too_large: false,
-            http2: None,
+            is_http2: false,
+            waker: None,
+            stream_place: Weak::new(),
+            upgraded: None,
         }))
     }
 
     /// Returns when the connection is to be closed. A service limits the time of its requests itself.
     pub(super) fn deadline(&mut self, stopped_at: Option<Instant>, waker: &Waker) -> Option<Instant> {
-        if let Some(http2) = &mut self.http2 {
-            http2.waker.get_or_insert_with(|| waker.clone());
+        let is_upgraded = self.upgraded.is_some();
+        if self.is_http2 || is_upgraded {
+            self.waker.get_or_insert_with(|| waker.clone());
         }
+        let has_stream = self.stream_place.strong_count() > 0;
         match (self.stalled_since, stopped_at) {
+            (_, Some(stopped_at)) if is_upgraded => Some(stopped_at + LAST_WORDS_TIMEOUT),
+            // The end of the stream cannot be sent. With HTTP/2, other responses may still be under way.
+            (Some(_), Some(stopped_at)) if has_stream && !self.is_http2 => Some(stopped_at + LAST_WORDS_TIMEOUT),
             (Some(stalled_since), _) => Some(stalled_since + WRITE_TIMEOUT),
-            _ if self.open > 0 => None,
+            _ if self.open > 0 || is_upgraded => None,
             _ if self.head_bytes > 0 => Some(self.since + HEAD_TIMEOUT),
             (None, Some(stopped_at)) => Some(self.since.max(stopped_at) + LAST_REQUEST_TIMEOUT),
             (None, None) => Some(self.since + self.idle_timeout),
@@ -96,11 +123,11 @@ impl Activity {
 
     /// Returns since when the client has had no request under way, or has read nothing of a response.
     pub(super) fn idle_since(&self) -> Option<Instant> {
-        self.stalled_since.or((self.open == 0).then_some(self.since))
+        self.stalled_since.or((self.open == 0 && self.upgraded.is_none()).then_some(self.since))
     }
 
     fn wake(&self) {
-        if let Some(Http2 { waker: Some(waker), .. }) = &self.http2 {
+        if let Some(waker) = &self.waker {
             waker.wake_by_ref();
         }
     }
@@ -112,29 +139,75 @@ impl Activity {
 
     fn note_write<T>(&mut self, written: Poll<T>) -> Poll<T> {
         if written.is_pending() {
+            if self.stalled_since.is_none() && self.upgraded.is_some() {
+                self.wake();
+            }
             self.stalled_since.get_or_insert_with(Instant::now);
         } else if self.stalled_since.take().is_some() {
             self.since = Instant::now();
         }
         written
     }
+
+    /// Fails if the server has given up an upgraded connection, and otherwise wakes this task when it does.
+    fn check_open(&mut self, direction: Direction, cx: &Context<'_>) -> io::Result<()> {
+        match &mut self.upgraded {
+            Some(Upgraded { is_cut_off: true, .. }) => Err(io::ErrorKind::ConnectionAborted.into()),
+            Some(Upgraded { wakers, .. }) => {
+                wakers[direction as usize] = Some(cx.waker().clone());
+                Ok(())
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Takes an upgraded connection away from its route when it is dropped.
+pub(super) struct CutOff(pub(super) Shared);
+
+impl Drop for CutOff {
+    fn drop(&mut self) {
+        if let Some(upgraded) = &mut self.0.lock().upgraded {
+            upgraded.is_cut_off = true;
+            upgraded.wakers.iter().flatten().for_each(Waker::wake_by_ref);
+        }
+    }
 }
 
 /// Counts a request as open until it is dropped.
-pub(super) struct OpenRequest(Shared);
+pub(super) struct OpenRequest {
+    shared: Shared,
+    stream_place: Option<Arc<OwnedSemaphorePermit>>,
+}
 
 impl OpenRequest {
     pub(super) fn new(shared: Shared) -> Self {
         let mut activity = shared.lock();
         (activity.open, activity.head_bytes) = (activity.open + 1, 0);
         drop(activity);
-        Self(shared)
+        Self { shared, stream_place: None }
+    }
+
+    /// Counts the connection as one with a stream. Returns `false` if there is no place for that.
+    pub(super) fn take_stream_place(&mut self, places: &Arc<Semaphore>) -> bool {
+        let mut activity = self.shared.lock();
+        let new_place = || places.clone().try_acquire_owned().ok().map(Arc::new);
+        let Some(place) = activity.stream_place.upgrade().or_else(new_place) else { return false };
+        activity.stream_place = Arc::downgrade(&place);
+        self.stream_place = Some(place);
+        true
+    }
+
+    /// Notes that the route takes the connection over after this response.
+    pub(super) fn upgrade(&mut self) {
+        let upgraded = Upgraded { _place: self.stream_place.take(), is_cut_off: false, wakers: [None, None] };
+        self.shared.lock().upgraded = Some(upgraded);
     }
 }
 
 impl Drop for OpenRequest {
     fn drop(&mut self) {
-        let mut activity = self.0.lock();
+        let mut activity = self.shared.lock();
         (activity.open, activity.may_discard) = (activity.open - 1, true);
         (activity.since, activity.idle_timeout) = (Instant::now(), KEEP_ALIVE_TIMEOUT);
         activity.wake();
@@ -183,13 +256,24 @@ pub(super) struct ObservedBody {
     /// The rest of a frame that is sent in parts.
     rest: Bytes,
     is_http2: bool,
+    /// Completes when a stream has to end.
+    end: Option<BoxFuture<'static, ()>>,
     _request: OpenRequest,
 }
 
 impl ObservedBody {
     pub(super) fn new(body: axum::body::Body, request: OpenRequest, is_http2: bool) -> Self {
         set_unread(true);
-        Self { body, rest: Bytes::new(), is_http2, _request: request }
+        Self { body, rest: Bytes::new(), is_http2, end: None, _request: request }
+    }
+
+    /// Ends the body soon after the server has begun to stop.
+    pub(super) fn until(self, stopping: Stopping) -> Self {
+        let end = async move {
+            stopping.begun().await;
+            sleep(LAST_WORDS_TIMEOUT).await;
+        };
+        Self { end: Some(end.boxed()), ..self }
     }
 
     fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
@@ -209,6 +293,9 @@ impl HttpBody for ObservedBody {
     type Error = axum::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.end.as_mut().is_some_and(|end| end.as_mut().poll(cx).is_ready()) {
+            (self.end, self.body) = (None, axum::body::Body::empty());
+        }
         if !self.is_http2 {
             return Pin::new(&mut self.body).poll_frame(cx);
         }
@@ -234,16 +321,29 @@ pub(super) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// A connection that notes its activity, and ends headers at their limit.
-pub(super) struct ObservedIo<'a> {
-    io: &'a mut dyn Io,
-    activity: &'a Mutex<Activity>,
+pub(super) struct ObservedIo {
+    /// It is `None` only while this is dropped.
+    lent: Option<Lent>,
+    activity: Shared,
     /// The first bytes, from when they were looked at until hyper has read them.
     start: Option<[u8; 3]>,
 }
 
-impl<'a> ObservedIo<'a> {
-    pub(super) fn new(io: &'a mut dyn Io, activity: &'a Mutex<Activity>) -> Self {
-        Self { io, activity, start: None }
+struct Lent {
+    io: Box<dyn Io>,
+    owner: oneshot::Sender<Box<dyn Io>>,
+}
+
+/// Returns the connection inside an [`ObservedIo`].
+fn io_of(lent: &mut Option<Lent>) -> io::Result<Pin<&mut dyn Io>> {
+    Ok(Pin::new(&mut *lent.as_mut().ok_or(io::ErrorKind::NotConnected)?.io))
+}
+
+impl ObservedIo {
+    /// The receiver gets the connection back when hyper has dropped it, or a route that has taken it over.
+    pub(super) fn lend(io: Box<dyn Io>, activity: Shared) -> (Self, oneshot::Receiver<Box<dyn Io>>) {
+        let (owner, returned) = oneshot::channel();
+        (Self { lent: Some(Lent { io, owner }), activity, start: None }, returned)
     }
 
     /// Waits for the first bytes, and returns whether they begin the preface of HTTP/2.
@@ -254,25 +354,50 @@ impl<'a> ObservedIo<'a> {
         let is_http2 = start == *b"PRI";
         if is_http2 {
             let mut activity = self.activity.lock();
-            activity.http2 = Some(Http2::default());
+            activity.is_http2 = true;
             activity.head_bytes = 0;
             // A browser may connect long before its first request.
             activity.idle_timeout = KEEP_ALIVE_TIMEOUT;
         }
         Ok(is_http2)
     }
+
+    fn poll_output<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll: impl FnOnce(Pin<&mut dyn Io>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let mut activity = self.activity.lock();
+        activity.check_open(Direction::Write, cx)?;
+        activity.note_write(poll(io_of(&mut self.lent)?, cx))
+    }
 }
 
-impl AsyncRead for ObservedIo<'_> {
+impl Drop for ObservedIo {
+    fn drop(&mut self) {
+        if let Some(Lent { io, owner }) = self.lent.take() {
+            // Without an owner, the connection is closed here.
+            let _ = owner.send(io);
+        }
+    }
+}
+
+impl AsyncRead for ObservedIo {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if let Some(start) = self.start.take() {
             // hyper's first buffer has room for the 24 bytes of the preface at least.
             buf.put_slice(&start);
             return Poll::Ready(Ok(()));
         }
-        let mut activity = self.activity.lock();
-        let io = Pin::new(&mut *self.io);
-        if activity.http2.is_some() || activity.open > 0 || std::mem::take(&mut activity.may_discard) {
+        let Self { lent, activity, .. } = &mut *self;
+        let mut activity = activity.lock();
+        activity.check_open(Direction::Read, cx)?;
+        let io = io_of(lent)?;
+        if activity.is_http2
+            || activity.upgraded.is_some()
+            || activity.open > 0
+            || std::mem::take(&mut activity.may_discard)
+        {
             return io.poll_read(cx, buf);
         }
         let (room, filled) = (HEAD_BYTES_MAX - activity.head_bytes, buf.filled().len());
@@ -295,24 +420,23 @@ impl AsyncRead for ObservedIo<'_> {
     }
 }
 
-impl AsyncWrite for ObservedIo<'_> {
+impl AsyncWrite for ObservedIo {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut *self.io).poll_write(cx, buf);
-        let mut activity = self.activity.lock();
         // HTTP/2 sends a large response after its request has ended. The answer to a ping is shorter.
-        if activity.http2.is_some() && buf.len() >= 1_024 {
+        if buf.len() >= 1_024
+            && let mut activity = self.activity.lock()
+            && activity.is_http2
+        {
             activity.since = Instant::now();
         }
-        activity.note_write(written)
+        self.poll_output(cx, |io, cx| io.poll_write(cx, buf))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let flushed = Pin::new(&mut *self.io).poll_flush(cx);
-        self.activity.lock().note_write(flushed)
+        self.poll_output(cx, |io, cx| io.poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let closed = Pin::new(&mut *self.io).poll_shutdown(cx);
-        self.activity.lock().note_write(closed)
+        self.poll_output(cx, |io, cx| io.poll_shutdown(cx))
     }
 }

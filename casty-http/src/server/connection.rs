@@ -13,14 +13,16 @@ use futures_util::FutureExt;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::activity::{HEAD_BYTES_MAX, HEAD_TIMEOUT, Io, ObservedIo, OpenRequest, Shared};
-use super::requests::{Requests, Stopping};
+use super::Stopping;
+use super::activity::{CutOff, HEAD_BYTES_MAX, HEAD_TIMEOUT, Io, ObservedIo, OpenRequest, Shared};
+use super::requests::Requests;
 use super::streams::Executor;
 use crate::problem::{Applied, Kind, PROBLEM_JSON, Problem};
 
@@ -34,6 +36,9 @@ const READ_BUFFER_BYTES_MAX: u32 = 128 << 10;
 /// The most requests and streams on one connection with HTTP/2. Clients queue further ones.
 const HTTP2_STREAMS_MAX: u32 = 256;
 
+/// When the system begins to probe a silent connection. A WebSocket may have no traffic that would show that its client is gone.
+const PROBES: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(60));
+
 /// Serves a socket until the connection ends.
 pub(super) async fn serve(
     socket: TcpStream,
@@ -43,18 +48,30 @@ pub(super) async fn serve(
     stop: CancellationToken,
 ) {
     let _ = socket.set_nodelay(true);
-    let mut io: Box<dyn Io> = match tls {
+    let _ = SockRef::from(&socket).set_tcp_keepalive(&PROBES);
+    let io: Box<dyn Io> = match tls {
         None => Box::new(socket),
         Some(tls) => match timeout(HEAD_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|late| Err(late.into())) {
             Ok(stream) => Box::new(stream),
             Err(error) => return tracing::debug!(error = %line(&error), "a TLS handshake failed"),
         },
     };
-    serve_io(&mut *io, activity, requests, Stopping(Arc::new(stop))).await;
+    serve_io(io, activity, requests, Stopping(Arc::new(stop))).await;
 }
 
-async fn serve_io(io: &mut dyn Io, activity: Shared, requests: Arc<Requests>, stopping: Stopping) {
-    let has_ended = until_deadline(exchange(io, &activity, &requests, &stopping), &activity, &stopping.0).await;
+async fn serve_io(io: Box<dyn Io>, activity: Shared, requests: Arc<Requests>, stopping: Stopping) {
+    let _cut_off = CutOff(activity.clone());
+    let (lent, mut returned) = ObservedIo::lend(io, activity.clone());
+    let mut io = None;
+    let connection = async {
+        let ended = exchange(lent, &activity, &requests, &stopping).await;
+        // After an upgrade, the connection counts for as long as its route has it.
+        io = (&mut returned).await.ok();
+        ended
+    };
+    let has_ended = until_deadline(connection, &activity, &stopping.0).await;
+    let Some(mut io) = io.or_else(|| returned.try_recv().ok()) else { return };
+
     let problem = match &*activity.lock() {
         activity if activity.is_head_too_large => {
             let detail = format!("cannot read the headers: they have more than {HEAD_BYTES_MAX} bytes; send less");
@@ -75,7 +92,7 @@ async fn serve_io(io: &mut dyn Io, activity: Shared, requests: Arc<Requests>, st
         }
         io.shutdown().await?;
         if may_have_input {
-            tokio::io::copy(io, &mut tokio::io::sink()).await?;
+            tokio::io::copy(&mut io, &mut tokio::io::sink()).await?;
         }
         std::io::Result::Ok(())
     };
@@ -84,7 +101,7 @@ async fn serve_io(io: &mut dyn Io, activity: Shared, requests: Arc<Requests>, st
 
 /// Answers requests until the connection ends.
 async fn exchange(
-    io: &mut dyn Io,
+    mut io: ObservedIo,
     activity: &Shared,
     requests: &Arc<Requests>,
     stopping: &Stopping,
@@ -92,12 +109,11 @@ async fn exchange(
     let service = service_fn(|request| {
         requests.clone().answer(request, OpenRequest::new(activity.clone()), stopping.clone()).map(Ok::<_, Infallible>)
     });
-    let mut io = ObservedIo::new(io, activity);
     // A client begins HTTP/2 with the same bytes, whether it has agreed on it in TLS or knows the server.
     if !io.begins_http2().await? {
         let mut builder = http1::Builder::new();
         builder.header_read_timeout(None).max_buf_size(READ_BUFFER_BYTES_MAX as usize);
-        return Ok(builder.serve_connection(TokioIo::new(io), service).await?);
+        return Ok(builder.serve_connection(TokioIo::new(io), service).with_upgrades().await?);
     }
     let mut builder = http2::Builder::new(Executor);
     builder
@@ -183,9 +199,9 @@ mod tests {
             }
             .boxed()
         });
-        let ((client, mut server), stopping) = (tokio::io::duplex(1_024), Stopping(Arc::new(stop.clone())));
-        let requests = Requests::served(handler, Arc::new(ServerMeters::new(0)));
-        tokio::spawn(async move { serve_io(&mut server, Activity::new(), requests, stopping).await });
+        let ((client, server), stopping) = (tokio::io::duplex(1_024), Stopping(Arc::new(stop.clone())));
+        let requests = Requests::served(handler, Arc::new(ServerMeters::new(0, None)), 1);
+        tokio::spawn(serve_io(Box::new(server), Activity::new(), requests, stopping));
         client
     }
 

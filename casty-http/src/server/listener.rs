@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use casty::monitor::Monitor;
 use casty::text::line;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -56,13 +57,19 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(address: SocketAddr, tls: Option<Certificate>, connections_max: usize, handler: Handler) -> Self {
-        let meters = Arc::new(ServerMeters::new(address.port()));
+    pub(super) fn new(
+        address: SocketAddr,
+        tls: Option<Certificate>,
+        connections_max: usize,
+        handler: Handler,
+        monitor: Option<Monitor>,
+    ) -> Self {
+        let meters = Arc::new(ServerMeters::new(address.port(), monitor));
         Self {
             address,
             tls,
             connections_max,
-            requests: Requests::served(handler.clone(), meters.clone()),
+            requests: Requests::served(handler.clone(), meters.clone(), connections_max),
             refusals: Requests::refused(handler, meters.clone(), connections_max),
             meters,
             tasks: JoinSet::new(),

@@ -4,6 +4,7 @@ mod activity;
 mod connection;
 mod listener;
 mod requests;
+mod stopping;
 mod streams;
 mod tls;
 
@@ -26,7 +27,7 @@ use tower_service::Service;
 
 use self::listener::Connections;
 use self::requests::Handler;
-pub(crate) use self::requests::Stopping;
+pub use self::stopping::Stopping;
 use crate::api::PREFER;
 use crate::body::Body;
 use crate::open_files;
@@ -35,7 +36,7 @@ use crate::watched::{FileError, Watched};
 /// The most connections of a server, by default.
 const HTTP_CONNECTIONS_MAX: usize = 1_024;
 
-/// Serves HTTP/1.1 and HTTP/2, with limits on connections, headers and the time that a client may take.
+/// Serves HTTP/1.1, HTTP/2 and WebSockets, with limits on connections, headers and the time that a client may take.
 ///
 /// It takes any `tower` service: an [`Api`](crate::Api), or an axum router.
 ///
@@ -95,7 +96,7 @@ impl Server {
     }
 
     /// Has the health and the metrics of a node [warn](Monitor::set_https_certificate) before the certificate of this server expires.
-    /// [`run`](crate::run) does that for its servers.
+    /// The health also says when a limit turns callers away. [`run`](crate::run) does that for its servers.
     pub fn report_to(self, monitor: Monitor) -> Self {
         Self { monitor: Some(monitor), ..self }
     }
@@ -103,7 +104,7 @@ impl Server {
     /// Sets the most open connections. Default: 1,024, or a quarter of the process's limit of open files if that is less.
     ///
     /// At the limit, a new connection replaces the one that has been idle for longest. If none has been idle for a second, the new client
-    /// gets 503. `/livez` and `/readyz` are answered nevertheless.
+    /// gets 503. `/livez` and `/readyz` are answered nevertheless. Streams of events and WebSockets get at most seven eighths of the connections.
     pub fn connections_max(self, connections: usize) -> Self {
         Self { connections_max: Some(connections), ..self }
     }
@@ -115,8 +116,9 @@ impl Server {
 
     /// Serves requests until `stop` completes, and then finishes them.
     ///
-    /// After `stop`, the server accepts the connections that already wait, and closes its port. It ends the streams of an
-    /// [`Api`](crate::Api), and answers each request with `Connection: close`. An idle connection has one more second to begin a request.
+    /// After `stop`, the server accepts the connections that already wait, and closes its port. It ends streams of events and
+    /// WebSockets, which [learn of that](Stopping), and answers each request with `Connection: close`. An idle connection has one more second
+    /// to begin a request.
     /// The future completes when all connections are closed, or after 30 seconds.
     ///
     /// # Cancel safety
@@ -165,7 +167,9 @@ impl Server {
             }
             handler(request)
         });
-        let serving = Connections::new(address, tls.clone(), connections_max, handler).run(listener, stop).boxed();
+        let serving = Connections::new(address, tls.clone(), connections_max, handler, monitor.clone())
+            .run(listener, stop)
+            .boxed();
         let Some((certificate, monitor)) = tls.zip(monitor) else { return serving };
         let reporting = tls::Reporter { certificate, monitor, port: address.port() }.run().boxed();
         select(serving, reporting).map(drop).boxed()

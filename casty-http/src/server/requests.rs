@@ -4,57 +4,66 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use futures_util::future::BoxFuture;
-use http::header::{CONNECTION, CONTENT_LENGTH, COOKIE, HOST};
-use http::{HeaderValue, Method, Request, Version};
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST};
+use http::{HeaderValue, Method, Request, StatusCode, Version};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
+use super::Stopping;
 use super::activity::{ObservedBody, OpenRequest, TimedBody};
-use crate::api::Refusal;
+use crate::api::{EVENT_STREAM, Refusal};
 use crate::body::Body;
 use crate::meters::ServerMeters;
-use crate::problem::{Kind, Problem};
+use crate::problem::{Limit, Problem};
 
 /// The most requests over HTTP/2 that wait for their responses. With HTTP/1.1, each connection has only one.
 const HTTP2_REQUESTS_MAX: usize = 4_096;
 
+/// One in this many connections is kept free of streams and sockets, so that ordinary requests still pass.
+const RESERVED_SHARE: usize = 8;
+
 /// A service whose type is erased.
 pub(super) type Handler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response> + Send + Sync>;
-
-/// An extension of each request. It is cancelled when the server stops, so that a stream can end.
-#[derive(Clone)]
-pub(crate) struct Stopping(pub(crate) Arc<CancellationToken>);
 
 /// The part of a server that its connections share.
 pub(super) struct Requests {
     handler: Handler,
     meters: Arc<ServerMeters>,
     http2_places: Semaphore,
+    /// The places of the connections that have a stream or a socket.
+    stream_places: Arc<Semaphore>,
+    streams_max: usize,
     /// The limit of connections, if these requests arrive beyond it.
     exceeded: Option<usize>,
 }
 
 impl Requests {
-    pub(super) fn served(handler: Handler, meters: Arc<ServerMeters>) -> Arc<Self> {
-        Arc::new(Self { handler, meters, http2_places: Semaphore::new(HTTP2_REQUESTS_MAX), exceeded: None })
+    pub(super) fn served(handler: Handler, meters: Arc<ServerMeters>, connections_max: usize) -> Arc<Self> {
+        Self::new(handler, meters, connections_max - connections_max / RESERVED_SHARE, None)
     }
 
     pub(super) fn refused(handler: Handler, meters: Arc<ServerMeters>, limit: usize) -> Arc<Self> {
-        Arc::new(Self { handler, meters, http2_places: Semaphore::new(HTTP2_REQUESTS_MAX), exceeded: Some(limit) })
+        Self::new(handler, meters, 0, Some(limit))
+    }
+
+    fn new(handler: Handler, meters: Arc<ServerMeters>, streams_max: usize, exceeded: Option<usize>) -> Arc<Self> {
+        let http2_places = Semaphore::new(HTTP2_REQUESTS_MAX);
+        let stream_places = Arc::new(Semaphore::new(streams_max.min(Semaphore::MAX_PERMITS)));
+        Arc::new(Self { handler, meters, http2_places, stream_places, streams_max, exceeded })
     }
 
     pub(super) async fn answer(
         self: Arc<Self>,
         request: Request<Incoming>,
-        open: OpenRequest,
+        mut open: OpenRequest,
         stopping: Stopping,
     ) -> http::Response<ObservedBody> {
         let begun = Instant::now();
         let is_http2 = request.version() == Version::HTTP_2;
-        let is_head = request.method() == Method::HEAD;
+        let method = request.method().clone();
+        let refusal = Refusal::of(request.headers());
         let mut request = request.map(|body| Body(axum::body::Body::new(TimedBody::new(body))));
         request.extensions_mut().insert(stopping.clone());
         let mut place = None;
@@ -64,24 +73,52 @@ impl Requests {
         }
         // A failed probe would have the node restarted, although only its callers are too many. A router may nest the probes.
         let is_probe = matches!(request.uri().path().rsplit('/').next(), Some("livez" | "readyz"));
+        let refuse = |what, limit| refusal.respond(Problem::at_limit(what, limit));
         let mut response = match (self.exceeded, &place) {
-            (Some(limit), _) if !is_probe => refuse(&request, "connection", limit),
-            (_, Some(Err(_))) if !is_probe => refuse(&request, "request", HTTP2_REQUESTS_MAX),
+            (Some(limit), _) if !is_probe => refuse("accept the connection", Limit::Connections(limit)),
+            (_, Some(Err(_))) if !is_probe => refuse("accept the request", Limit::Requests(HTTP2_REQUESTS_MAX)),
             _ => (self.handler)(request).await,
         };
-        if is_http2 && is_head {
+
+        let mut length = Length::of(&method, &response);
+        if length != Length::Ordinary && !open.take_stream_place(&self.stream_places) {
+            response = refuse("open the stream", Limit::StreamConnections(self.streams_max));
+            length = Length::Ordinary;
+        }
+        if length == Length::Socket {
+            open.upgrade();
+        } else if is_http2 && method == Method::HEAD {
             drop_body(&mut response);
         } else if !is_http2 && (stopping.0.is_cancelled() || self.exceeded.is_some()) {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
-        self.meters.answered(response.status(), begun.elapsed());
-        response.map(|body| ObservedBody::new(body, open, is_http2))
+
+        self.meters.answered(&response, begun.elapsed());
+        let response = response.map(|body| ObservedBody::new(body, open, is_http2));
+        if length == Length::Stream { response.map(|body| body.until(stopping)) } else { response }
     }
 }
 
-fn refuse(request: &Request<Body>, what: &str, limit: usize) -> Response {
-    let detail = format!("cannot accept the {what}: the server has its limit of {limit}; try again later");
-    Refusal::of(request.headers()).respond(Problem::new(Kind::Unavailable, detail))
+/// How long a response keeps its connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Length {
+    Ordinary,
+    /// Events without an end. Its client connects again, which it would not do after a POST.
+    Stream,
+    /// The route takes the connection over.
+    Socket,
+}
+
+impl Length {
+    fn of(method: &Method, response: &Response) -> Self {
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+            return Self::Socket;
+        }
+        let content_type = response.headers().get(CONTENT_TYPE);
+        let has_events = content_type.is_some_and(|value| value.as_bytes().starts_with(EVENT_STREAM.as_bytes()));
+        let is_endless = has_events && response.body().size_hint().exact().is_none();
+        if is_endless && method == Method::GET { Self::Stream } else { Self::Ordinary }
+    }
 }
 
 /// Gives a request one header `Host` and one header `Cookie`, as services expect them (RFC 9113, 8.2.3 and 8.3.1).

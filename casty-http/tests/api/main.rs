@@ -14,5 +14,6 @@ mod log;
 mod look_ups;
 mod openapi;
 mod server;
+mod sockets;
 mod standards;
 mod streams;

@@ -165,7 +165,7 @@ async fn requests_in_a_pipeline_are_answered_in_order() {
 }
 
 /// Writes a new certificate and its key, and returns a client that trusts only this certificate.
-fn certify(cert_file: &Path, key_file: &Path) -> TlsConnector {
+pub fn certify(cert_file: &Path, key_file: &Path) -> TlsConnector {
     let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     std::fs::write(cert_file, format!("\u{feff}{}", certified.cert.pem().replace('\n', "\r\n"))).unwrap();
     // PowerShell writes UTF-16.
@@ -179,7 +179,7 @@ fn certify(cert_file: &Path, key_file: &Path) -> TlsConnector {
         .into()
 }
 
-async fn connect(served: &Served, client: &TlsConnector) -> Option<Connection<TlsStream<TcpStream>>> {
+pub async fn connect(served: &Served, client: &TlsConnector) -> Option<Connection<TlsStream<TcpStream>>> {
     let socket = TcpStream::connect(served.address).await.unwrap();
     Some(Connection(BufReader::new(client.connect("localhost".try_into().unwrap(), socket).await.ok()?)))
 }

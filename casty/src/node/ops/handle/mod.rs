@@ -147,6 +147,14 @@ impl Monitor {
         }
     }
 
+    /// Tells the health that a limit of an HTTP server has turned a caller away.
+    #[doc(hidden)]
+    pub fn note_http_limit(&self, limit: &str, remedy: &str) {
+        if let Some(parts) = self.parts.upgrade() {
+            parts.monitoring.watches.signals.note_http_limit(limit, remedy);
+        }
+    }
+
     /// Returns the builder of [`Node::backup_cluster`](crate::cluster::Node::backup_cluster).
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
         Ok(BackupCluster::new(self.admitted()?.copies.backups.clone(), folder.into()))

@@ -298,7 +298,12 @@ impl OwnFigures {
 
     pub(super) fn notices(&self) -> Notices {
         let losses = self.entity_types.retention().losses(millis(self.core.env().now()));
-        Notices { losses, slow_links: self.slow_links(), views: self.copies.mirroring.view_notices() }
+        Notices {
+            losses,
+            slow_links: self.slow_links(),
+            views: self.copies.mirroring.view_notices(),
+            http_limit: self.watches.signals.http_limit(),
+        }
     }
 
     /// Returns the open links of this node whose round trip exceeds the advised third of the election timeout.

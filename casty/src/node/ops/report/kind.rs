@@ -161,4 +161,6 @@ pub enum FindingKind {
     MirrorRetired,
     /// Views of a mirror do not fit the program.
     MirrorViewsOutdated,
+    /// A limit of an HTTP server has turned a caller away in the last minute.
+    HttpLimitReached,
 }

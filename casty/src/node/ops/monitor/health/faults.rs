@@ -1,5 +1,5 @@
-//! Faults that leave all groups working: types and singletons that do not run, certificates of HTTPS that expire, and
-//! failed backups.
+//! Faults that leave all groups working: types and singletons that do not run, certificates of HTTPS that expire, full
+//! HTTP servers, and failed backups.
 
 use std::collections::BTreeSet;
 
@@ -21,6 +21,7 @@ impl Survey<'_> {
         let mut findings = self.types_without_node();
         findings.extend(self.unstarted_singletons());
         findings.extend(self.https_certificates());
+        findings.extend(self.http_limits());
         findings.extend(self.failed_backup());
         findings
     }
@@ -105,6 +106,26 @@ impl Survey<'_> {
             let one = format!("has a certificate of HTTPS that expires in {left}");
             let many = format!("have certificates of HTTPS that expire soon, the first in {left}");
             findings.extend(self.finding(FindingKind::HttpsCertificateExpiring, Degraded, &due, [&one, &many], remedy));
+        }
+        findings
+    }
+
+    fn http_limits(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (node, vitals) in &self.vitals {
+            if let Some(limit) = &vitals.notices.http_limit {
+                let text = format!(
+                    "{} has turned HTTP callers away, at its limit of {}.",
+                    self.names([*node], "and"),
+                    line(&limit.name)
+                );
+                findings.push(Finding::new(
+                    FindingKind::HttpLimitReached,
+                    Degraded,
+                    text,
+                    line(&limit.remedy).to_string(),
+                ));
+            }
         }
         findings
     }

@@ -89,6 +89,7 @@ pub(crate) fn samples() -> Vec<Query> {
     let views =
         crate::storage::mirror::OutdatedViews { wrong: ["a".to_owned()].into(), lacking: ["b".to_owned()].into() };
     let notices = Notices {
+        http_limit: Some(super::vitals::HttpLimit { name: "a".to_owned(), remedy: "b".to_owned() }),
         views: [("reports".to_owned(), crate::node::ops::mirror::views::ViewNotice { views, is_overdue: true })].into(),
         losses: vec![Loss { flow: "Pay".to_owned(), until: 300, ..Loss::default() }],
         slow_links: vec![SlowLink { to: NodeKey(300), round_trip_ms: 300, is_avoided: true }],

@@ -169,6 +169,15 @@ pub(crate) struct Notices {
     pub(crate) slow_links: Vec<SlowLink>,
     /// By the name of their mirror.
     pub(crate) views: BTreeMap<String, ViewNotice>,
+    pub(crate) http_limit: Option<HttpLimit>,
+}
+
+/// A limit of an HTTP server that has lately turned a caller away.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HttpLimit {
+    /// Such as "256 streams on port 8080".
+    pub(crate) name: String,
+    pub(crate) remedy: String,
 }
 
 /// A slow link, as the node at one end measures it.

@@ -3,14 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::base::line;
 use crate::net::CertificateState;
+use crate::node::ops::monitor::protocol::vitals::HttpLimit;
+
+/// How long the status remembers that a caller was turned away.
+const HTTP_LIMIT_MEMORY: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(crate) struct Signals {
@@ -18,6 +24,8 @@ pub(crate) struct Signals {
     start_fault: Mutex<Option<String>>,
     /// The certificates that the program serves, by port.
     https_chains: Mutex<BTreeMap<u16, Vec<Vec<u8>>>>,
+    /// The last limit of an HTTP server that has turned a caller away, and when it did.
+    http_limit: Mutex<Option<(HttpLimit, Instant)>>,
     /// Its receivers wait for a request to leave.
     leave: watch::Sender<()>,
     will_stop: AtomicBool,
@@ -64,6 +72,16 @@ impl Signals {
         let chains = self.https_chains.lock();
         let certificates = chains.values().flatten().filter_map(|der| CertificateState::of(der));
         certificates.min_by_key(|certificate| (!certificate.is_due, certificate.expires))
+    }
+
+    pub(crate) fn note_http_limit(&self, name: &str, remedy: &str) {
+        let limit = HttpLimit { name: line(&name).to_string(), remedy: line(&remedy).to_string() };
+        *self.http_limit.lock() = Some((limit, Instant::now()));
+    }
+
+    pub(crate) fn http_limit(&self) -> Option<HttpLimit> {
+        let (limit, time) = self.http_limit.lock().clone()?;
+        (time.elapsed() < HTTP_LIMIT_MEMORY).then_some(limit)
     }
 
     /// Waits for a request to leave. The program counts as willing from this call on.
