@@ -87,7 +87,8 @@ struct Setup {
 }
 
 fn config(number: usize, delays: &Delays) -> NodeConfig {
-    let config = insecure(&address(number)).node_id(format!("node-{number}")).expected_size(3).groups(1);
+    // With `groups(1)`, the group would split to give each node its share.
+    let config = insecure(&address(number)).node_id(format!("node-{number}")).expected_size(3).split_above(1 << 30);
     config.seeds((0..3).map(address)).remove_after(Duration::from_secs(600)).net(delays.of(number))
 }
 
@@ -108,6 +109,11 @@ impl Setup {
         Self { cluster, delays, round_trip: Duration::from_millis(round_trip), parcels, arrived }
     }
 
+    /// A part of the entities would give better figures.
+    fn assert_has_one_group(&self) {
+        assert_eq!(self.cluster.node(0).leaders().len(), 1, "the group has split");
+    }
+
     async fn announce(&self, sender: usize) {
         self.parcels.entity(format!("sender-{sender}")).announce(sender).await.unwrap();
     }
@@ -116,6 +122,7 @@ impl Setup {
     async fn count(&self, call: impl Future<Output = ()>) -> f64 {
         let began = Instant::now();
         call.await;
+        self.assert_has_one_group();
         began.elapsed().div_duration_f64(self.round_trip)
     }
 
@@ -133,7 +140,7 @@ impl Setup {
         counts[counts.len() / 2]
     }
 
-    /// Stores this many megabytes, and replaces node 2 by an empty node. Returns how long that takes to catch up.
+    /// Stores this many megabytes, and replaces node 2 by an empty node. Returns how long its replica takes to catch up.
     async fn copy(&mut self, megabytes: usize, round_trip: u64, megabits: f64) -> Duration {
         for megabyte in 0..megabytes {
             let store = async |number| {
@@ -149,9 +156,15 @@ impl Setup {
         let began = Instant::now();
         let wanted = self.cluster.status(0, GROUP).applied;
         let new = node(config(2, &self.delays)).await;
+        let has_replica = || new.groups().iter().any(|(group, _)| *group == GROUP);
+        eventually(DEADLINE, "the new node has a replica", has_replica).await;
+        println!("joining takes {:?}", began.elapsed());
+
+        let began = Instant::now();
         let has_state = || new.groups().iter().any(|(group, status)| *group == GROUP && status.applied >= wanted);
         eventually(Duration::from_secs(60), "the new node has the state", has_state).await;
         self.cluster.add(new);
+        self.assert_has_one_group();
         began.elapsed()
     }
 }
@@ -220,24 +233,26 @@ async fn one_entity_takes_a_hundred_posts_in_a_round_trip() {
 #[tokio::test(start_paused = true)]
 async fn a_backlog_of_posts_to_one_entity_shrinks_by_a_hundred_in_a_round_trip() {
     let setup = Setup::start(40).await;
+    // At most 6,144 posts may wait for one target.
+    let each = POSTS / 2;
     let send_at_once = async |sender| {
-        for _ in 0..POSTS {
+        for _ in 0..each {
             setup.announce(sender).await;
         }
-        setup.arrived.subscribe().wait_for(|arrived| arrived[sender] == POSTS).await.unwrap();
+        setup.arrived.subscribe().wait_for(|arrived| arrived[sender] == each).await.unwrap();
     };
 
     let took = setup.count(async { _ = join_all((0..SENDERS).map(send_at_once)).await }).await;
-    let posts = (SENDERS * POSTS) as f64 / took;
+    let posts = (SENDERS * each) as f64 / took;
     println!("{posts:.0} posts of a backlog in a round trip");
     assert!(posts >= 100.0);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_distant_node_gets_a_hundred_megabytes_within_four_seconds() {
+async fn a_distant_node_gets_a_hundred_megabytes_within_two_seconds() {
     let took = Setup::start(2).await.copy(100, 80, 1_000.0).await;
     println!("the copy takes {took:?}");
-    assert!(took <= Duration::from_secs(4));
+    assert!(took <= Duration::from_secs(2));
 }
 
 #[tokio::test(start_paused = true)]
@@ -247,6 +262,6 @@ async fn a_copy_over_a_narrow_link_fills_it_and_causes_no_election() {
     // The link needs 4 s for these 10 MB.
     let took = setup.copy(10, 20, 20.0).await;
     println!("the copy takes {took:?}");
-    assert!(took <= Duration::from_secs(8));
+    assert!(took <= Duration::from_secs(6));
     assert_eq!(setup.cluster.status(0, GROUP).term, term);
 }
