@@ -103,15 +103,19 @@ fn time_in(text: &str, now: SystemTime) -> Option<SystemTime> {
 
 /// Reads a duration before now, such as `10m` or `1h 30m ago`.
 fn ago_in(text: &str, now: SystemTime) -> Option<SystemTime> {
-    let mut sum_ms = 0_u64;
     let text = text.strip_suffix("ago").unwrap_or(text).trim_end();
+    if text.is_empty() {
+        return None;
+    }
+
+    let mut sum_ms = 0_u64;
     // The library would read `1 30s` as 130 seconds, and `10M` as months, and can panic when it adds large terms.
     for term in text.as_bytes().chunk_by(|one, next| !next.is_ascii_digit() || one.is_ascii_digit() || *one == b'.') {
         let term =
             str::from_utf8(term).ok().filter(|term| !term.contains('M') && term.contains(char::is_alphabetic))?;
         sum_ms = sum_ms.checked_add(humantime::parse_duration(term).ok()?.as_millis().try_into().ok()?)?;
     }
-    millis(now).checked_sub(sum_ms).filter(|_| !text.is_empty()).map(time_of)
+    millis(now).checked_sub(sum_ms).map(time_of)
 }
 
 /// Returns the milliseconds of an offset such as `+01`, `-0530` or `+01:00`.

@@ -104,7 +104,7 @@ pub(super) fn complete(mut settings: Config) -> Result<Config, SettingsError> {
 impl Written {
     /// Takes a setting that the library lacks. Returns `false` for any other, and for a value that casty cannot honour.
     fn take(&mut self, key: &str, value: &str) -> bool {
-        let file = || Some(PathBuf::from(value)).filter(|_| !value.is_empty());
+        let file = || (!value.is_empty()).then(|| PathBuf::from(value));
         match (key, value) {
             ("sslmode", _) if let Some(mode) = Mode::named(value) => self.mode = Some(mode),
             ("ssl", "true") => self.mode = Some(Mode::Require),

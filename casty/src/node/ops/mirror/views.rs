@@ -13,7 +13,7 @@ use crate::storage::mirror::OutdatedViews;
 /// Wrong views degrade the status when the copy has been complete for this long. A deploy may wait for `ok` before it replaces them.
 pub(super) const WRONG_VIEWS_GRACE: Duration = Duration::from_secs(600);
 
-/// What the leaders of a mirror's groups have found in its sink.
+/// The outdated views that the leaders of a mirror's groups have found in its sink.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ViewNotice {
     pub(crate) views: OutdatedViews,

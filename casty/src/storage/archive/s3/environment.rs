@@ -79,7 +79,9 @@ fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, Archive
     let name = chosen.as_deref().unwrap_or("default");
     let mut profile = BTreeMap::new();
     let config = read_file("AWS_CONFIG_FILE", "config")?;
-    profile.extend(section(&config, "default").filter(|_| name == "default"));
+    if name == "default" {
+        profile.extend(section(&config, "default"));
+    }
     let header = format!("profile {name}");
     profile.extend(section(&config, &header));
     let credentials = read_file("AWS_SHARED_CREDENTIALS_FILE", "credentials")?;
@@ -106,7 +108,7 @@ fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, Archive
     ] {
         // A variable comes first, but the keys must be those of one login.
         let is_set = matches!(key, Region | Endpoint) && builder.get_config_value(&key).is_some();
-        if let Some(value) = profile.get(name).filter(|_| !is_set) {
+        if !is_set && let Some(value) = profile.get(name) {
             builder = builder.with_config(key, *value);
         }
     }
@@ -133,7 +135,11 @@ fn section<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = (String, &'
         if let Some((header, _)) = line.trim().strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             is_inside = header.trim() == name;
         }
-        let (key, value) = line.split_once('=').filter(|_| is_inside)?;
+        if !is_inside {
+            return None;
+        }
+
+        let (key, value) = line.split_once('=')?;
         // No value has a space, so a comment may follow.
         Some((key.trim().to_lowercase(), value.split_whitespace().next()?))
     })

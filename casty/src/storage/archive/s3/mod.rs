@@ -40,11 +40,10 @@ impl Bucket {
     ) -> Result<Self, ArchiveError> {
         let (name, folder) = address.split_once('/').unwrap_or((address, ""));
         let is_plain = |it: char| it.is_ascii_alphanumeric() || "-._".contains(it);
-        let folder = Path::parse(folder)
-            .ok()
-            .filter(|_| !name.is_empty() && name.chars().all(is_plain) && !folder.contains('?'));
-        let folder =
-            folder.ok_or_else(|| ArchiveError::invalid("expected `s3://BUCKET/FOLDER`, without keys or a query"))?;
+        let folder = match Path::parse(folder) {
+            Ok(path) if !name.is_empty() && name.chars().all(is_plain) && !folder.contains('?') => path,
+            _ => return Err(ArchiveError::invalid("expected `s3://BUCKET/FOLDER`, without keys or a query")),
+        };
 
         let builder = environment::settings(may_ask_for_keys)?
             .with_bucket_name(name)

@@ -88,7 +88,12 @@ fn of_zoned(text: &str) -> Option<i64> {
     }
     let (local, offset) = text.split_at_checked(text.len().checked_sub("+00:00".len())?)?;
     let (sign, hours_and_minutes) = offset.split_at_checked(1)?;
-    let offset = of_local(&format!("1970-01-01T{hours_and_minutes}:00")).filter(|_| hours_and_minutes < "16")?;
+    // PostgreSQL refuses larger offsets.
+    if hours_and_minutes >= "16" {
+        return None;
+    }
+
+    let offset = of_local(&format!("1970-01-01T{hours_and_minutes}:00"))?;
     match sign {
         "+" => Some(of_local(local)? - offset),
         "-" => Some(of_local(local)? + offset),
