@@ -95,31 +95,17 @@ async fn sockets_and_streams_count_as_connections_and_leave_room_for_requests() 
         assert_eq!(answered, status);
         long.push(connection);
     }
-    assert!(
-        node.monitor()
-            .cluster()
-            .await
-            .health
-            .findings
-            .iter()
-            .all(|finding| finding.kind != FindingKind::HttpLimitReached)
-    );
+    let limit_finding = async || {
+        let report = node.monitor().cluster().await;
+        report.health.findings.iter().find(|finding| finding.kind == FindingKind::HttpLimitReached).cloned()
+    };
+    assert!(limit_finding().await.is_none());
 
     let (status, mut last) = open(&served, "GET /echo", &UPGRADE).await;
     assert_eq!(status, 503);
     assert_eq!(last.call(&request("GET /events", &[], "")).await.problem(), "503 unavailable no");
     assert_eq!(last.call(&request("GET /", &[], "")).await.ok(), "ok");
-    let finding = eventually(async || {
-        node.monitor()
-            .cluster()
-            .await
-            .health
-            .findings
-            .iter()
-            .find(|finding| finding.kind == FindingKind::HttpLimitReached)
-            .cloned()
-    })
-    .await;
+    let finding = eventually(limit_finding).await;
     assert!(finding.status == Status::Degraded && finding.text.contains("7 connections with streams"), "{finding:?}");
 
     // A socket that is silent is not idle.

@@ -1,4 +1,4 @@
-//! What the clients of PostgreSQL and S3 share for TLS.
+//! TLS helpers for the PostgreSQL and S3 clients.
 
 use std::sync::Arc;
 

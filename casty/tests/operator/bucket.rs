@@ -39,8 +39,12 @@ impl Bucket {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let rule: Rule = Box::new(|_| Reply::Usual);
-        let (objects, requests) = Default::default();
-        let shared = Arc::new(Shared { objects, requests, rule: Mutex::new(Arc::new(rule)), has_versions });
+        let shared = Arc::new(Shared {
+            objects: Mutex::default(),
+            requests: Mutex::default(),
+            rule: Mutex::new(Arc::new(rule)),
+            has_versions,
+        });
         let serving = shared.clone();
         thread::spawn(move || {
             for stream in listener.incoming() {
@@ -103,7 +107,8 @@ impl Shared {
 
     fn answer(&self, head: &str, body: Vec<u8>) -> (u16, Vec<u8>) {
         let mut words = head.split(' ');
-        let (method, target) = (words.next().unwrap(), words.next().unwrap().replace("%2F", "/"));
+        let method = words.next().unwrap();
+        let target = words.next().unwrap().replace("%2F", "/");
         let key = target.trim_start_matches("/backups/");
         let argument = |name| target.split(['?', '&']).find_map(|pair| pair.strip_prefix(name)).unwrap_or_default();
 

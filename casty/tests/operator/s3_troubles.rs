@@ -75,7 +75,8 @@ fn a_bucket_with_object_lock_gets_checksums_and_its_versions_are_noticed() {
 #[test]
 fn a_store_that_refuses_checksums_keeps_working_and_deletes_overlap() {
     let bucket = Bucket::start(false);
-    let (deletes, arrival) = (Mutex::new(0), Condvar::new());
+    let deletes = Mutex::new(0);
+    let arrival = Condvar::new();
     bucket.follow(move |head| {
         if head.starts_with("DELETE") && head.contains("/points/") {
             let mut count = deletes.lock();

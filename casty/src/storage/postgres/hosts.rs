@@ -1,4 +1,4 @@
-//! Finds a host that allows writes. The library would wait for ever for one that accepts a connection and then hangs.
+//! Finds a host that allows writes. The library alone never gives up on a host that accepts a connection and then hangs.
 
 use std::io;
 use std::net::IpAddr;

@@ -104,7 +104,8 @@ async fn a_restarted_node_does_not_get_the_outcome_that_its_last_process_awaited
     let leader = cluster.leader_of(orders[0].group_of("0"), 0).await;
     let caller = cluster.other_than(&[leader]);
     let ids: Vec<_> = cluster.ids_led_by(leader, &orders[leader], "order").take(2).collect();
-    let (first, second) = (orders[leader].entity(&*ids[0]), orders[leader].entity(&*ids[1]));
+    let first = orders[leader].entity(&*ids[0]);
+    let second = orders[leader].entity(&*ids[1]);
     let failing = first.checkout(vec![Do::Until, Do::Fail]).await.unwrap();
     let succeeding = second.checkout(vec![Do::Until]).await.unwrap();
     // These calls take the same way as the wait, and later as the news of the end.
