@@ -2,6 +2,7 @@
 //! listings. The guides to [durable work](crate::guide::durable) and to [flows](crate::guide::flows) show how to use them.
 
 pub use crate::actor::reminders::Reminder;
+pub use crate::base::Interruption;
 pub use crate::cell::{
     AttemptStep, AttemptUndo, Call, CallStep, ChildStep, FanOutStep, Flow, HandlesFlow, ParseRunIdError, Run, RunId,
     Step,

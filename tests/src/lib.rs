@@ -3,6 +3,7 @@
 
 #![expect(clippy::expect_used, reason = "this is test code: a test panics when something impossible happens")]
 
+pub mod assistant;
 pub mod bank;
 pub mod bulk;
 pub mod cabinet;

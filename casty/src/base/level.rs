@@ -135,6 +135,12 @@ impl Level {
     /// The level from which a region sends the outcome of a run with the news of its end.
     pub(crate) const OUTCOME_NEWS: u16 = 4;
 
+    /// The level from which an attempt keeps running on its node after its group has moved or split.
+    pub(crate) const CARRIED_ATTEMPTS: u16 = 4;
+
+    /// The level from which the row of a run may say that the run is interrupted.
+    pub(crate) const INTERRUPTIONS: u16 = 4;
+
     /// The level from which the parts of a batch share one row of positions in PostgreSQL.
     #[cfg(all(feature = "postgres", feature = "export"))]
     pub(crate) const FOLDED_POSITIONS: u16 = 4;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::protocol::{Call, RegionMessage};
 use super::scan::{is_scan, reveals_state};
 use crate::codec::{DecodeError, decode, tag};
-use crate::ledger::{Guard, Number, RunKey, Space};
+use crate::ledger::{Guard, Number, RunKey, Space, StoredMessage};
 
 pub(super) const WATCH: u32 = tag("casty.watch");
 /// A [`Watch`], followed by the key of the run whose end it waits for. Level 3.
@@ -15,6 +15,8 @@ pub(super) const WATCH_RUN: u32 = tag("casty.watch-run");
 pub(super) const WATCH_OUTCOME: u32 = tag("casty.watch-outcome");
 pub(super) const ACTIVITY: u32 = tag("casty.activity");
 pub(super) const REPAIR: u32 = tag("casty.repair");
+/// Level 4.
+pub(super) const REPORT_CALL: u32 = tag("casty.report-call");
 
 /// Replaces the tag of a request that its sender may not make.
 pub(super) const FORBIDDEN: u32 = tag("casty.forbidden");
@@ -52,8 +54,45 @@ pub(crate) struct Activity {
     pub(crate) waiting: u64,
 }
 
+/// Says that the sender still carries an attempt of the request's entity, or how it has ended. The reply is an [`Advice`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CallReport {
+    /// The name and the number of the run's row.
+    pub(crate) name: Bytes,
+    pub(crate) number: Number,
+    pub(crate) mark: Mark,
+    pub(crate) end: Option<CallEnd>,
+}
+
+/// Tells the handover of an attempt from earlier ones of the same row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mark(pub(crate) u64);
+
+/// How a call to another system has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum CallEnd {
+    /// This message completes the firing.
+    Answered(StoredMessage),
+    Failed(String),
+    /// It has succeeded with a value that cannot be stored.
+    Unstorable(String),
+    /// Its future was dropped, because its run is cancelled or its node stops.
+    CutOff,
+}
+
+/// What the carrier should do with an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Advice {
+    Continue,
+    Interrupt,
+    Cancel,
+    /// Its end is committed, or the run no longer waits for it.
+    Drop,
+}
+
 pub(super) enum Order {
     Activity,
+    ReportCall(CallReport),
     Watch(Watch, Awaited),
     Repair(Repair),
 }
@@ -77,6 +116,7 @@ impl Order {
             WATCH_RUN => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Awaited::End(run)))),
             WATCH_OUTCOME => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Awaited::Outcome(run)))),
             REPAIR => Some(decode(body).map(Self::Repair)),
+            REPORT_CALL => Some(decode(body).map(Self::ReportCall)),
             _ => None,
         }
     }
@@ -88,7 +128,7 @@ impl RegionMessage {
     pub(crate) fn restrict(&mut self, is_client: impl FnOnce() -> bool) {
         if let Call::Request(request) = &mut self.what
             && (Guard::is_of_runner(request.tag)
-                || matches!(request.tag, REPAIR | ACTIVITY)
+                || matches!(request.tag, REPAIR | ACTIVITY | REPORT_CALL)
                 || is_scan(self.session) && reveals_state(&request.body))
             && is_client()
         {
@@ -116,6 +156,6 @@ mod tests {
             frame.restrict(|| true);
             matches!(frame.what, Call::Request(request) if request.tag == FORBIDDEN)
         };
-        assert_eq!([KEYED, REMINDER, POST, FOLLOW_UP].map(is_forbidden), [false, true, true, true]);
+        assert_eq!([KEYED, REMINDER, POST, FOLLOW_UP, REPORT_CALL].map(is_forbidden), [false, true, true, true, true]);
     }
 }

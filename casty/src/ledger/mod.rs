@@ -78,7 +78,7 @@ pub use self::reminders::When;
 pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, Skipped, StoredReminder};
 pub(crate) use self::rows::{Number, Operation, Space, pack, pack_with, unpack, unpack_with};
 use self::seeds::{Route, Seed, Twins};
-pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
+pub(crate) use self::surroundings::{Completing, CompletingFuture, GroupView, Owner, Rows, Seen};
 pub(crate) use self::time::CLOCK_TOLERANCE;
 pub(crate) use crate::base::{millis, time_of};
 // The samples of the formats need these.
@@ -177,6 +177,8 @@ struct Own {
     skipped: Option<Skipped>,
     /// The cancel that the closure of a step has made of its own run.
     cancels_own_run: Option<Cancel>,
+    /// Whether that closure has interrupted its own run.
+    interrupts_own_run: bool,
     /// The operations that wake other runs, once these are known. The record has them only if it changes the state.
     wakes: Option<Vec<Operation>>,
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
 use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
-use crate::base::{EntityId, RangeScan, RequestId};
+use crate::base::{EntityId, Interruption, RangeScan, RequestId};
 
 /// The entity that a ledger belongs to.
 pub(crate) trait Owner: Send + Sync {
@@ -128,4 +128,20 @@ pub(crate) struct Seen {
 }
 
 /// Returns the message that completes a firing.
-pub(crate) type Completing = BoxFuture<'static, Result<StoredMessage, Refusal>>;
+pub(crate) type CompletingFuture = BoxFuture<'static, Result<StoredMessage, Refusal>>;
+
+/// A call to another system, which the runner starts after the commit.
+pub(crate) struct Completing {
+    pub(crate) future: CompletingFuture,
+    /// Whether it belongs to a step of a flow, and not to a `complete_later`.
+    pub(crate) is_step: bool,
+    /// The signal that the future may listen for.
+    pub(crate) interruption: Option<Interruption>,
+}
+
+impl Completing {
+    /// Wraps the future of a `complete_later`.
+    pub(crate) fn later(future: CompletingFuture) -> Self {
+        Self { future, is_step: false, interruption: None }
+    }
+}

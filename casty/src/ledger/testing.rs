@@ -112,7 +112,7 @@ pub(super) struct Committed {
     pub(super) held: Option<Number>,
     pub(super) is_outbox_full: bool,
     pub(super) last_maker: Option<Maker>,
-    pub(super) left_open: Option<Shared<Completing>>,
+    pub(super) left_open: Option<Shared<super::CompletingFuture>>,
 }
 
 impl Committed {
@@ -215,12 +215,12 @@ impl Rows for Table {
 
     fn add_posts(&self, _: &[Claim]) {}
 
-    fn complete_later(&self, _: u32, _: &EntityId, _: &str, _: Number, future: Completing) {
-        self.0.lock().left_open = Some(future.shared());
+    fn complete_later(&self, _: u32, _: &EntityId, _: &str, _: Number, call: Completing) {
+        self.0.lock().left_open = Some(call.future.shared());
     }
 
-    fn offer(&self, _: u32, _: &EntityId, _: &str, _: Bytes, future: Completing) {
-        self.0.lock().left_open = Some(future.shared());
+    fn offer(&self, _: u32, _: &EntityId, _: &str, _: Bytes, call: Completing) {
+        self.0.lock().left_open = Some(call.future.shared());
     }
 
     fn holds_flow(&self, _: u32, _: &str) -> bool {

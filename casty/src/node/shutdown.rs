@@ -24,7 +24,8 @@ impl Node {
     /// node stops its actors, its consensus groups and its links. The actors stop as [`Shutdown::default`] says.
     ///
     /// Running handlers of entities and open [`complete_later`](crate::Ctx::complete_later) calls end and are committed first, within
-    /// [`drain_timeout`](super::NodeConfig::drain_timeout).
+    /// [`drain_timeout`](super::NodeConfig::drain_timeout). Running [attempts](crate::durable::Run::attempt) don't delay the
+    /// handover: the node waits for them afterwards, and sends their results to the new leaders.
     ///
     /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here. Each has
     /// five seconds, and the node waits as long as they keep finishing.
@@ -78,13 +79,15 @@ impl Node {
             self.inner.archiving.before_stop().await;
         }
         self.inner.core.readiness().begin_to_stop();
+        let began = Instant::now();
         if !at_once {
             // Other nodes do not transfer leaderships back to a node that announces that it stops.
             self.inner.announce(None);
             self.inner.hand_over.transfer_leaderships().await;
         }
         self.inner.reconciler.set_rescues(false);
-        let drain = if at_once { None } else { Some(self.inner.hand_over.drain_regions().await) };
+        let drain = if at_once { None } else { Some(self.inner.hand_over.drain(began).await) };
+        self.inner.replicas.carrier().stop();
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -123,6 +126,7 @@ impl Drop for Node {
         self.inner.core.readiness().begin_to_stop();
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.
         self.cluster.cut();
+        self.inner.replicas.carrier().stop();
         self.inner.core.calls().links_closed();
         self.inner.core.tasks().abort_all();
         let (host, stores) = (self.inner.core.host().clone(), self.inner.core.stores().clone());

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::Node;
+use crate::entity::region::Haste;
 use crate::entity::table::{RowName, SharedState, order_prefix, rows_prefix};
 use crate::entity::{Choices, EntityTypeError, Stuck};
 use crate::ledger::{Space, millis};
@@ -23,7 +24,8 @@ impl Node {
         let replicas = &self.inner.replicas;
         let _placing = replicas.lock_placing().await;
         let regions = replicas.regions().all();
-        let _settled = join_all(regions.iter().map(|region| region.settle(replicas.haste()))).await;
+        let haste = Haste::Restart { drain_timeout: replicas.time_to_drain() };
+        let _settled = join_all(regions.iter().map(|region| region.settle(haste))).await;
         for region in &regions {
             replicas.close_data_group(region.group()).await;
         }

@@ -80,6 +80,8 @@ fn only_the_wire_of_refusals_reads_the_text_of_a_reason() {
         let mut found = lines_in(folder, reads_text);
         // Assertions are tests. The runner only avoids writing a row again that has the same text.
         found.retain(|line| !line.contains("assert!(") && !line.contains("stored.why != REMINDER_WAITS"));
+        // The mark of a handover is a stored format in the same field, and no refusal.
+        found.retain(|line| !line.contains("why.strip_prefix(MARKED)"));
         assert!(found.is_empty(), "match on a `Refusal` instead: {found:#?}");
     }
 }

@@ -4,6 +4,8 @@
 
 mod clusters;
 mod edits;
+mod handovers;
+mod interruptions;
 mod names;
 mod overdue;
 mod runs;

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod attempts;
 mod backups;
 mod determinism;
 mod findings;

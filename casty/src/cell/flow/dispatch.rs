@@ -317,6 +317,30 @@ impl<A: Actor> Ctx<A> {
             cancel_flow(ledger, M::NAME, now);
         }
     }
+
+    /// [Interrupts](crate::guide::flows#interrupting-an-attempt) a running or queued run of this entity, so that its
+    /// attempts can return what they have so far. Unlike a cancel, this lets the flow continue, and undoes nothing.
+    ///
+    /// The interruption is stored like [`begin`](Self::begin), and does nothing if the run has finished.
+    pub fn interrupt_run<M>(&mut self, run: RunId<M>)
+    where
+        A: HandlesFlow<M>,
+    {
+        if let Some(ledger) = self.ledger() {
+            interrupt_run(ledger, run.key);
+        }
+    }
+
+    /// [Interrupts](Self::interrupt_run) this entity's running runs of the flow of `M`, in all its versions. Queued runs
+    /// are not affected.
+    pub fn interrupt_flow<M: WireMessage>(&mut self)
+    where
+        A: HandlesFlow<M>,
+    {
+        if let Some(ledger) = self.ledger() {
+            interrupt_flow(ledger, M::NAME);
+        }
+    }
 }
 
 /// Returns the key of the new run. After a refusal, the handler is undone, and so nobody gets the key.
@@ -350,6 +374,14 @@ fn cancel_run(ledger: &mut Ledger, run: RunKey, now: SystemTime) {
 
 fn cancel_flow(ledger: &mut Ledger, flow: &str, now: SystemTime) {
     ledger.attempt(|ledger| ledger.cancel_flow(tag(flow), now));
+}
+
+fn interrupt_run(ledger: &mut Ledger, run: RunKey) {
+    ledger.attempt(|ledger| ledger.interrupt_run(run));
+}
+
+fn interrupt_flow(ledger: &mut Ledger, flow: &str) {
+    ledger.attempt(|ledger| ledger.interrupt_flow(tag(flow)));
 }
 
 fn check_entity(is_entity: bool, actor: &str) {

@@ -13,7 +13,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Call, Flow, HandlesFlow, IntoStep, Step, encoded};
 use crate::actor::{Access, Actor, Ctx, Failure, Handles, SentTo, WireMessage};
-use crate::base::{EntityId, label, line};
+use crate::base::{EntityId, Interruption, label, line};
 use crate::codec::{Format, Shape, decode};
 use crate::ledger::{Attempt, Attempted, FlowOf, GaveUp, InvocationId, Kind, Refusal, Replay, Retry, StepName};
 use crate::ledger::{StoredMessage, Turn, Undo, When};
@@ -93,6 +93,12 @@ impl<A: Actor> Run<'_, A> {
             None => replay.value(format, decode).map(Ok),
         };
         AttemptStep { replay, retry, result }
+    }
+
+    /// Returns the signal that asks this run's attempts to [return early](crate::guide::flows#interrupting-an-attempt).
+    /// This is not a step.
+    pub fn interruption(&mut self) -> Interruption {
+        self.0.replay.interruption()
     }
 
     /// Returns whether this run makes a step that a deploy has [added](crate::guide::flows#changing-a-flow). This is no step itself.

@@ -33,8 +33,8 @@ pub(crate) struct Drain {
 
 impl Drain {
     /// Waits until the open firings and then the running handlers of these regions have ended, within `patience`. Afterwards, only the
-    /// handlers of slow messages wait.
-    pub(crate) async fn begin(regions: Vec<Arc<Region>>, patience: Duration) -> Self {
+    /// handlers of slow messages wait. `course` says whether the attempts of flows are awaited or carried.
+    pub(super) async fn begin(regions: Vec<Arc<Region>>, course: Course, patience: Duration) -> Self {
         let mut drain = Self { regions: Vec::new(), turns: Vec::new(), deadline: deadline(patience) };
         let mut beginnings = Vec::new();
         for region in &regions {
@@ -43,11 +43,11 @@ impl Drain {
             beginnings.push(region.winding_down.lock().await);
         }
         drain.deadline = deadline(patience);
-        let wound_down = drain.each(|region| steer(region, Course::WindingDown).boxed());
+        let wound_down = drain.steer(course);
         if timeout_at(drain.deadline, wound_down).await.is_err() && !patience.is_zero() {
             tracing::warn!(
                 after = ?patience,
-                "reminders and their `complete_later` calls have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
+                "attempts of flows, or reminders and their `complete_later` calls have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
             );
         }
         // Handlers have continued to begin while the calls took their time.
@@ -69,7 +69,7 @@ impl Drain {
                 taken.push(region);
             }
         }
-        let drain = Self::begin(free, patience).await;
+        let drain = Self::begin(free, Course::WindingDown, patience).await;
         for region in taken {
             drop(region.winding_down.lock().await);
         }
@@ -82,7 +82,7 @@ impl Drain {
         if regions.is_empty() {
             return false;
         }
-        let mut more = Self::begin(regions, patience).await;
+        let mut more = Self::begin(regions, Course::WindingDown, patience).await;
         self.regions.append(&mut more.regions);
         self.turns.append(&mut more.turns);
         true
@@ -104,7 +104,7 @@ impl Drain {
                 tracing::warn!(group = %region.group, handlers, "handlers have not ended in time, and may run again; see `NodeConfig::drain_timeout`");
             }
         }
-        self.each(|region| steer(region, Course::Stopped).boxed()).await;
+        self.steer(Course::Stopped).await;
     }
 
     /// Waits for a moment at which no handler runs, until the deadline.
@@ -133,6 +133,11 @@ impl Drain {
         for region in &self.regions {
             region.gate.stop_only_slow_ones();
         }
+    }
+
+    async fn steer(&self, course: Course) {
+        let waits: Vec<_> = self.regions.iter().map(|region| steer(region, course).boxed()).collect();
+        join_all(waits).await;
     }
 
     async fn each(&self, wait: fn(&Region) -> BoxFuture<'_, ()>) {

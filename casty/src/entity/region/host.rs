@@ -11,13 +11,14 @@ use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stab
 use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
+use crate::entity::orders::{Advice, CallReport};
 use crate::entity::programs::Lack;
 use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
-use crate::ledger::{GroupView, NoTable};
+use crate::ledger::{GroupView, NoTable, Refusal};
 use crate::ledger::{Rows, RunEvent, Skipped};
 use crate::raft::Group;
 use crate::state::{maps_in, narrow};
@@ -101,6 +102,14 @@ impl Surroundings for OnNode {
 
     fn belongs_to_run(&self, row: &RowName) -> bool {
         self.parts.state.belongs_to_run(row).unwrap_or(true)
+    }
+
+    fn report_call(&self, entity_type: u32, id: &EntityId, report: CallReport) -> Result<Advice, Refusal> {
+        self.table.rows.as_ref().ok_or_else(|| Refusal::other("the group has no runner"))?.report_call(
+            entity_type,
+            id,
+            report,
+        )
     }
 
     fn time_of_retry(&self, row: &RowName) -> Option<u64> {

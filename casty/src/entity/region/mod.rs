@@ -42,6 +42,7 @@ pub(crate) use self::regions::Regions;
 pub(crate) use self::replies::Replies;
 use self::task::Task;
 use super::protocol::{Leading, RegionMessage};
+pub(crate) use super::runner::Carrier;
 use super::runner::Course;
 use super::{Crowding, EntityTypes, FrameTransport, Origins, Router};
 use crate::actor::ActorSystem;
@@ -77,6 +78,7 @@ pub(crate) struct RegionParts {
     pub(crate) live: Arc<LiveEntities>,
     pub(crate) replies: Arc<Replies>,
     pub(crate) crowding: Arc<Crowding>,
+    pub(crate) carrier: Arc<Carrier>,
     pub(crate) holds_reminders: bool,
     pub(crate) drain_timeout: Duration,
 }
@@ -164,6 +166,9 @@ type Condition = fn(&OpenRegion) -> bool;
 pub(crate) enum Haste {
     /// It waits for calls and handlers within this time, and for `on_stop` hooks as long as they keep finishing.
     Orderly { drain_timeout: Duration },
+    /// It also waits for the attempts of flows, because a test restarts the whole cluster.
+    #[cfg(feature = "testkit")]
+    Restart { drain_timeout: Duration },
     /// The node cannot serve the group, so all callers wait or fail until it has moved.
     Urgent,
 }
@@ -328,18 +333,21 @@ impl Region {
     ///
     /// Callers of entities with an `on_stop` wait until all of those have ended, so [thin them out](Self::thin_out) first.
     pub(crate) async fn settle(self: &Arc<Self>, haste: Haste) -> (Hold, Pause, Drain) {
-        let drain_timeout = match haste {
-            Haste::Orderly { drain_timeout } => drain_timeout,
-            Haste::Urgent => Duration::ZERO,
+        let (course, drain_timeout) = match haste {
+            Haste::Orderly { drain_timeout } => (Course::HandingOver, drain_timeout),
+            #[cfg(feature = "testkit")]
+            Haste::Restart { drain_timeout } => (Course::WindingDown, drain_timeout),
+            Haste::Urgent => (Course::HandingOver, Duration::ZERO),
         };
         // A running handler may ask an entity that has an `on_stop`, so handlers end before the pause.
-        let drain = Drain::begin(vec![self.clone()], drain_timeout).await;
+        let drain = Drain::begin(vec![self.clone()], course, drain_timeout).await;
         let pause = self.pause(Leaving::HandOver);
         // If entities are left, the region reports them when it closes.
-        match haste {
-            Haste::Orderly { .. } => pause.ended().await,
-            Haste::Urgent => self.reaches(OpenRegion::is_paused, URGENT_ENDINGS_MAX).await,
-        };
+        if matches!(haste, Haste::Urgent) {
+            self.reaches(OpenRegion::is_paused, URGENT_ENDINGS_MAX).await;
+        } else {
+            pause.ended().await;
+        }
         drain.finish().await;
         (pause.hold().await, pause, drain)
     }

@@ -228,6 +228,7 @@ impl Task {
             types: self.parts.entity_types.clone(),
             router: self.router.clone(),
             crowding: self.parts.crowding.clone(),
+            carrier: self.parts.carrier.clone(),
             opening: (leader.term, epoch),
             holds_reminders: self.parts.holds_reminders,
             course: self.course,

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -12,12 +13,13 @@ use super::expiry::Expiry;
 use super::outbox::Outbox;
 use super::posts::Posts;
 use super::reminders::Reminders;
-use super::turn::{Failed, Setback, Turn};
-use crate::base::{GroupId, line};
+use super::turn::{Setback, Turn};
+use crate::base::{GroupId, Level, line};
 use crate::entity::controls::Controls;
+use crate::entity::orders::{CallEnd, CallReport};
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
 use crate::ledger::Completing;
-use crate::ledger::{Kind, Number, RunRow, Space, StoredMessage};
+use crate::ledger::{Kind, Number, RunRow, Space};
 
 /// Reminders may take `1 / REMINDER_SHARE` of the window of their group.
 const REMINDER_SHARE: usize = 4;
@@ -39,6 +41,8 @@ pub(super) struct Setting {
     pub(super) opening: (u64, u64),
     /// The most requests in flight to one group.
     pub(super) window: usize,
+    /// How long a carried attempt may go without a report before it is retried.
+    pub(super) lease: Duration,
 }
 
 /// An event for the core.
@@ -56,7 +60,8 @@ pub(super) enum Input {
     LeftOpen(RowName, Number, Completing),
     /// A handler opens a step with this future. It gives the row of its run this content, unless it is undone.
     Offered(RowName, Bytes, Completing),
-    Completed(RowName, Number, Result<StoredMessage, Failed>),
+    Completed(RowName, Number, CallEnd),
+    Reported(RowName, CallReport),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
     /// A group has another leader, whose program may handle what the last one could not.
@@ -72,6 +77,8 @@ pub(in crate::entity) enum Course {
     Running,
     /// It brings the open firings to their end, and begins none that could take long.
     WindingDown,
+    /// The same, but another runner follows. So the node carries the attempts of flows, and nothing waits for them.
+    HandingOver,
     /// It begins nothing, and counts no attempt that is still under way.
     Stopped,
 }
@@ -92,13 +99,15 @@ pub(super) struct Core {
     drops: Drops,
     outbox: Arc<Mutex<Outbox>>,
     course: Course,
+    /// Whether the last turn has allowed reminders.
+    may_fire: bool,
     controls: Arc<Controls>,
 }
 
 impl Core {
     /// Begins with the rows of the table, and counts its posts in the outbox.
     pub(super) fn new(setting: &Setting, outbox: Arc<Mutex<Outbox>>, turn: &Turn<'_>) -> io::Result<Self> {
-        let &Setting { group, families, opening, window, .. } = setting;
+        let &Setting { group, families, window, .. } = setting;
         // The groups that a node leads share its window, and a slow type must not fill it through all of them.
         let share = setting.groups.len().clamp(POST_SHARE, POST_SHARE_MAX);
         let mut posts = Posts::new(group, families, window.div_ceil(share));
@@ -117,7 +126,7 @@ impl Core {
             }
             Ok(true)
         })?;
-        let reminders = Reminders::new(opening, window.div_ceil(REMINDER_SHARE), turn.table)?;
+        let reminders = Reminders::new(setting, window.div_ceil(REMINDER_SHARE), turn.table)?;
         Ok(Self {
             reminders,
             posts,
@@ -126,6 +135,7 @@ impl Core {
             drops: Drops::new(turn.table)?,
             outbox,
             course: Course::Running,
+            may_fire: false,
             controls: Arc::default(),
         })
     }
@@ -152,7 +162,7 @@ impl Core {
 
     /// Returns whether the runner has done what its course asks for.
     pub(super) fn has_reached_course(&self) -> bool {
-        self.course != Course::WindingDown || self.reminders.is_quiet()
+        matches!(self.course, Course::Running | Course::Stopped) || self.reminders.is_quiet(self.course)
     }
 
     /// Takes the pauses that hold from this turn on.
@@ -210,14 +220,26 @@ impl Core {
             Input::Answered(row, number, answer) => self.reminders.answered(&row, number, answer, turn)?,
             Input::LeftOpen(row, number, future) => self.reminders.left_open(&row, number, future),
             Input::Offered(row, content, future) => self.reminders.offered(row, content, future),
-            Input::Completed(row, number, result) => self.reminders.completed(&row, number, result, turn)?,
+            Input::Completed(row, number, end) => self.reminders.completed(&row, number, end, turn)?,
+            Input::Reported(row, mut report) => {
+                if !self.may_fire || self.course == Course::Stopped {
+                    // The entity would reject the result now. The carrier keeps reporting it.
+                    report.end = None;
+                }
+                self.reminders.reported(&row, report, turn)?;
+            }
             Input::Groups(groups) => self.posts.set_groups(groups),
             Input::NewLeader(group) => self.posts.hurry(Some(group)),
             Input::NewProgram => {
                 self.reminders.hurry(turn);
                 self.posts.hurry(None);
             }
+            // The next leader may run a release that would repeat a carried attempt.
+            Input::Steer(Course::HandingOver) if turn.level < Level::CARRIED_ATTEMPTS => {
+                self.course = Course::WindingDown
+            }
             Input::Steer(course) => {
+                self.hand_over(turn)?;
                 self.course = course;
                 if course == Course::Stopped {
                     self.reminders.take_marks_back(turn);
@@ -228,14 +250,16 @@ impl Core {
         Ok(())
     }
 
-    /// Passes the cancel of a run on to its open step.
+    fn hand_over(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
+        if self.course == Course::HandingOver { self.reminders.hand_over(turn) } else { Ok(()) }
+    }
+
+    /// Passes the cancel or the interruption of a run on to its open step.
     fn watch(&mut self, name: &RowName, run: &RunRow, turn: &Turn<'_>) {
         if run.withdraws() {
             self.posts.withdraw(name);
         }
-        if let Some(time) = run.cut_at() {
-            self.reminders.cut(name, time, turn);
-        }
+        self.reminders.signal(name, run, turn);
     }
 
     /// Begins what is due. Returns the time of the cluster at which more is due without an input.
@@ -253,8 +277,10 @@ impl Core {
             next.extend(self.posts.next_time(turn));
         }
         if allowed.reminders {
-            next.extend(self.reminders.run(self.course == Course::WindingDown, turn)?);
+            next.extend(self.reminders.run(self.course, turn)?);
         }
+        self.may_fire = allowed.reminders;
+        self.hand_over(turn)?;
         Ok(next.into_iter().min())
     }
 }

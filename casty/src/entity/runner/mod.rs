@@ -7,6 +7,8 @@
 //! besides reading the table, and list their requests and moves in a [`Turn`](turn::Turn).
 
 mod agenda;
+mod call;
+mod carrier;
 mod core;
 mod drops;
 mod ended;
@@ -34,12 +36,14 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+pub(crate) use self::carrier::Carrier;
 pub(super) use self::core::Course;
 use self::core::Input;
 use self::outbox::Outbox;
 use self::pass::Passes;
 use self::task::{Event, Task};
 use super::FrameTransport;
+use super::orders::{Advice, CallReport};
 use super::shard::shard_of;
 use super::table::Step;
 use super::table::{RowName, SharedState, rows_prefix};
@@ -60,6 +64,7 @@ pub(super) struct RunnerParts {
     pub(super) types: EntityTypes,
     pub(super) router: Arc<Router>,
     pub(super) crowding: Arc<Crowding>,
+    pub(super) carrier: Arc<Carrier>,
     /// The term and the epoch of the region.
     pub(super) opening: (u64, u64),
     pub(super) holds_reminders: bool,
@@ -131,6 +136,14 @@ impl Shared {
     /// Returns how large the maps of one entity of a type may be together.
     pub(super) fn map_bytes_max(&self, entity_type: u32) -> u64 {
         self.types.settings(entity_type).map_bytes_max()
+    }
+
+    /// Takes the report of a carried attempt, and answers it from the committed row.
+    pub(super) fn report_call(&self, entity_type: u32, id: &EntityId, report: CallReport) -> Result<Advice, Refusal> {
+        let row = RowName { space: Space::Reminders, entity_type, entity: id.clone(), name: report.name.clone() };
+        let advice = report.advice(self.table.entity_row(&row).map_err(unreadable)?.as_ref());
+        self.send(Event::Input(Input::Reported(row, report)));
+        Ok(advice)
     }
 
     fn send(&self, event: Event) {

@@ -1,21 +1,26 @@
 //! Fires the reminders that are due, one at a time for each entity. Entity types take turns.
 
+pub(super) mod handover;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::AbortHandle;
 
+use self::handover::Handover;
 use super::agenda::{Agenda, Due};
+use super::call::Call;
+use super::core::{Course, Setting};
 use super::places::Places;
 use super::review::{self, Review};
 use super::sweep::Sweep;
 use super::turn::{Completion, Failed, Outlook, REMINDER_WAITS, Request, Setback, Turn, longest_delay};
-use crate::base::{EntityId, StableMap};
+use crate::base::{EntityId, StableMap, stable_hash_parts};
 use crate::codec::encode_transient;
 use crate::entity::controls::Controls;
+use crate::entity::orders::{CallEnd, Mark};
 use crate::entity::table::{EntityRow, Move, RowName, STUCK_FAILURES, SharedState, Timing, rows_prefix};
 use crate::ledger::{Action, Ahead, Completing, Kind, unpack};
 use crate::ledger::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
@@ -25,9 +30,6 @@ const FIRINGS_MAX: usize = 8_192;
 
 /// The most rows that a turn takes from the agendas.
 const TURN_ROWS: usize = 1_024;
-
-/// How long an attempt that is under way may continue after the cancel of its run. With its answer, the step is not in doubt.
-const CUT_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) struct Reminders {
     /// The term and the epoch of the region.
@@ -44,10 +46,12 @@ pub(super) struct Reminders {
     freed: Vec<(u32, EntityId)>,
     /// One place for each busy entity.
     asked: Places,
-    /// The firings that wait for room, by the [uptime](Turn::uptime) of their next attempt.
+    /// The firings that wait for room or for a report, by the [uptime](Turn::uptime) of their next attempt.
     waiting: BTreeSet<(u64, Vec<u8>)>,
-    /// The firings whose futures are dropped unless they end before, by the uptime of that.
-    cuts: BTreeSet<(u64, Vec<u8>)>,
+    /// The [lease](Setting::lease) of a carried attempt, in milliseconds.
+    lease: u64,
+    /// Each mark is the hash of the previous one. Every runner starts with another value.
+    last_mark: u64,
     /// The futures of steps that have just been opened, each with the content of its row. Such a firing needs no handler.
     offers: StableMap<RowName, (Bytes, Completing)>,
     /// The runs that are tried before the delay of this timing has ended. If that fails too, it does not count.
@@ -62,6 +66,8 @@ struct Lane {
     agenda: Agenda,
     /// Whether a handler has called `complete_later`.
     has_called: bool,
+    /// Whether a flow has had a step with a future.
+    has_steps: bool,
 }
 
 struct Firing {
@@ -71,8 +77,11 @@ struct Firing {
     unmarked: Option<Timing>,
     /// The message of the future, once that has ended.
     result: Option<StoredMessage>,
-    /// The uptime under which it is in [`Reminders::cuts`].
-    cut_at: Option<u64>,
+    /// Whether that future belongs to a step of a flow.
+    is_step: bool,
+    /// An adopted firing may exceed the limit of [`Reminders::open`].
+    has_place: bool,
+    handover: Option<Handover>,
 }
 
 enum Phase {
@@ -81,7 +90,9 @@ enum Phase {
     /// The entity has the request. Its handler may have left a future.
     Asked(Option<Completing>),
     /// The future runs until it ends, or this is dropped.
-    Running { _future: Cancel },
+    Running(Call),
+    /// A node carries the future. Once its mark is committed, it has to report before this uptime.
+    Carried { until: Option<u64> },
     /// The entity has the result.
     Completing,
     /// The handler has found no room, and is tried again at this uptime.
@@ -90,28 +101,50 @@ enum Phase {
     Moving(Timing),
 }
 
-struct Cancel(AbortHandle);
+impl Lane {
+    /// Returns whether its firings may start calls that this course has to wait for.
+    fn may_delay(&self, course: Course) -> bool {
+        self.has_called || self.has_steps && course != Course::HandingOver
+    }
 
-impl Drop for Cancel {
-    fn drop(&mut self) {
-        self.0.abort();
+    fn note(&mut self, call: &Completing) {
+        self.has_steps |= call.is_step;
+        self.has_called |= !call.is_step;
     }
 }
 
 impl Firing {
+    fn new(number: Number) -> Self {
+        Self {
+            number,
+            phase: Phase::Asked(None),
+            unmarked: None,
+            result: None,
+            is_step: false,
+            has_place: true,
+            handover: None,
+        }
+    }
+
     /// Returns whether its future has started, and its result is not handled yet.
     fn is_calling(&self) -> bool {
         match self.phase {
-            Phase::Running { .. } | Phase::Completing => true,
+            Phase::Running(_) | Phase::Carried { .. } | Phase::Completing => true,
             Phase::Waiting(_) => self.result.is_some(),
             Phase::Marking | Phase::Asked(_) | Phase::Moving(_) => false,
         }
+    }
+
+    /// Returns whether this course has to wait for its call.
+    fn delays(&self, course: Course) -> bool {
+        self.is_calling() && !(self.is_step && course == Course::HandingOver)
     }
 }
 
 impl Reminders {
     /// Begins with a lane for each type that has reminders in the table. `asked_max` entities may have a firing in its handler.
-    pub(super) fn new(opening: (u64, u64), asked_max: usize, table: &SharedState) -> io::Result<Self> {
+    pub(super) fn new(setting: &Setting, asked_max: usize, table: &SharedState) -> io::Result<Self> {
+        let &Setting { group, opening, lease, .. } = setting;
         let mut reminders = Self {
             opening,
             lanes: StableMap::default(),
@@ -122,7 +155,8 @@ impl Reminders {
             freed: Vec::new(),
             asked: Places::new(asked_max),
             waiting: BTreeSet::new(),
-            cuts: BTreeSet::new(),
+            lease: lease.as_millis() as u64,
+            last_mark: stable_hash_parts(&[&group.0.to_le_bytes(), &opening.0.to_le_bytes(), &opening.1.to_le_bytes()]),
             offers: StableMap::default(),
             hurried: StableMap::default(),
             sweep: Sweep::default(),
@@ -155,7 +189,7 @@ impl Reminders {
     fn lane(&mut self, entity_type: u32) -> &mut Lane {
         self.lanes.entry(entity_type).or_insert_with(|| {
             self.turns.push_back(entity_type);
-            Lane { agenda: Agenda::of_reminders(entity_type), has_called: false }
+            Lane { agenda: Agenda::of_reminders(entity_type), has_called: false, has_steps: false }
         })
     }
 
@@ -163,23 +197,23 @@ impl Reminders {
         self.turns.iter().copied().collect()
     }
 
-    /// Returns whether no handler and no future of a firing runs, and no result waits.
-    pub(super) fn is_quiet(&self) -> bool {
-        self.firings.values().all(|it| !it.is_calling() && !matches!(it.phase, Phase::Marking | Phase::Asked(_)))
+    /// Returns whether no handler of a firing runs, and no call that this course has to wait for.
+    pub(super) fn is_quiet(&self, course: Course) -> bool {
+        self.firings.values().all(|it| !it.delays(course) && !matches!(it.phase, Phase::Marking | Phase::Asked(_)))
     }
 
-    /// Returns the number of `complete_later` calls whose results are not handled yet.
+    /// Returns the number of calls whose results are not handled yet, and would be lost with this runner.
     pub(super) fn calls(&self) -> usize {
-        self.firings.values().filter(|firing| firing.is_calling()).count()
+        self.firings.values().filter(|firing| firing.is_calling() && firing.handover.is_none()).count()
     }
 
     /// Begins the firings that are due. Returns the time at which more is due.
-    pub(super) fn run(&mut self, is_winding_down: bool, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+    pub(super) fn run(&mut self, course: Course, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
         self.end_waits(turn)?;
-        self.make_cuts(turn)?;
+        let is_winding_down = course != Course::Running;
         // While the region waits for calls, the types that make none continue.
-        let waits_for_calls = is_winding_down && self.firings.values().any(Firing::is_calling);
-        let may_fire = |lane: &Lane| !is_winding_down || waits_for_calls && !lane.has_called;
+        let waits_for_calls = is_winding_down && self.firings.values().any(|firing| firing.delays(course));
+        let may_fire = |lane: &Lane| !is_winding_down || waits_for_calls && !lane.may_delay(course);
         for entity in std::mem::take(&mut self.freed) {
             self.asked.give_back(entity.0, 1);
             let waiting = self.busy.remove(&entity).unwrap_or_default();
@@ -187,9 +221,7 @@ impl Reminders {
                 self.begin_first(waiting, turn)?;
             } else {
                 // The entity is no longer busy, so its other reminders wait in the agenda again.
-                for due in waiting {
-                    self.lane(entity.0).agenda.add(&due.row, due.timing);
-                }
+                self.put_back(waiting);
             }
         }
         let mut rows = 0;
@@ -207,8 +239,7 @@ impl Reminders {
         }
         let lanes = self.lanes.iter().filter(|(entity_type, lane)| self.has_room(**entity_type) && may_fire(lane));
         let due = lanes.filter_map(|(_, lane)| lane.agenda.next_time()).min();
-        let waited =
-            self.waiting.first().into_iter().chain(self.cuts.first()).map(|(until, _)| turn.time_of(*until)).min();
+        let waited = self.waiting.first().map(|(until, _)| turn.time_of(*until));
         if self.sweep.watch_time(turn) {
             self.review.begin(self.turns.iter().copied());
         }
@@ -247,63 +278,54 @@ impl Reminders {
         self.asked.room(entity_type) > 0 && self.open.room(entity_type) > 0 && !self.controls.pauses(entity_type, None)
     }
 
-    /// Tries the firings again that have waited for room.
+    /// Tries the firings again that have waited for room, or for a carrier that has fallen silent.
     fn end_waits(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
         while self.waiting.first().is_some_and(|(until, _)| *until <= turn.uptime)
-            && let Some((until, key)) = self.waiting.pop_first()
+            && let Some((time, key)) = self.waiting.pop_first()
         {
             let Some(row) = RowName::of_key(Space::Reminders, &key) else { continue };
-            let is_waiting = |firing: &&mut Firing| matches!(firing.phase, Phase::Waiting(at) if at == until);
-            let Some(firing) = self.firings.get_mut(&row).filter(is_waiting) else { continue };
-            // A result is passed to the entity again. A firing without one ends, and its row returns to the agenda.
-            if firing.result.is_some() {
-                firing.phase = Phase::Completing;
-                ask(self.opening, &row, firing, turn);
-            } else {
-                self.end(&row, turn.table.entity_row(&row)?.as_ref());
+            let Some(firing) = self.firings.get_mut(&row) else { continue };
+            match firing.phase {
+                // A result is passed to the entity again. A firing without one ends, and its row returns to the agenda.
+                Phase::Waiting(until) if until == time && firing.result.is_some() => {
+                    firing.phase = Phase::Completing;
+                    ask(self.opening, &row, firing, turn);
+                }
+                Phase::Waiting(until) if until == time => self.end(&row, turn.table.entity_row(&row)?.as_ref()),
+                Phase::Carried { until: Some(until) } if until <= turn.uptime => self.release(&row, turn)?,
+                // A report has extended the wait.
+                Phase::Carried { until: Some(until) } => _ = self.waiting.insert((until, key)),
+                _ => {}
             }
         }
         Ok(())
     }
 
-    /// Drops the future of an attempt soon after the time at which its run is cancelled.
-    pub(super) fn cut(&mut self, row: &RowName, time: u64, turn: &Turn<'_>) {
-        let Some(Firing { phase: Phase::Running { .. }, cut_at, .. }) = self.firings.get_mut(row) else { return };
-        let at = turn.uptime + time.saturating_sub(turn.now) + CUT_AFTER.as_millis() as u64;
-        if cut_at.is_none_or(|earlier| at < earlier) {
-            if let Some(later) = cut_at.replace(at) {
-                self.cuts.remove(&(later, row.key()));
-            }
-            self.cuts.insert((at, row.key()));
+    /// Passes the interruption, the cancel and the deadline of a run to its future. A carrier asks for them itself.
+    pub(super) fn signal(&self, row: &RowName, run: &RunRow, turn: &Turn<'_>) {
+        let Some(Firing { phase: Phase::Running(call), .. }) = self.firings.get(row) else { return };
+        if run.is_interrupted() {
+            call.interrupt();
         }
-    }
-
-    /// Ends the firings whose futures have had their time. Their rows fire again, and their runs then begin with the undos.
-    fn make_cuts(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
-        while self.cuts.first().is_some_and(|(at, _)| *at <= turn.uptime)
-            && let Some((_, key)) = self.cuts.pop_first()
-        {
-            if let Some(row) = RowName::of_key(Space::Reminders, &key)
-                && let Some(Firing { phase: Phase::Running { .. }, .. }) = self.firings.get(&row)
-            {
-                self.end(&row, turn.table.entity_row(&row)?.as_ref());
-            }
+        if let Some(time) = run.cut_at() {
+            call.cancel_in(Duration::from_millis(time.saturating_sub(turn.now)));
         }
-        Ok(())
     }
 
     /// Starts the future of a firing whose row is `stored`, unless its run has been cancelled since the future was made.
     fn start(&mut self, row: &RowName, stored: &EntityRow, future: Completing, turn: &mut Turn<'_>) {
-        let cut_at = RunRow::watched(&stored.content).and_then(|run| run.cut_at());
-        if cut_at.is_some_and(|time| time <= turn.now) {
+        let run = RunRow::watched(&stored.content);
+        if run.as_ref().and_then(RunRow::cut_at).is_some_and(|time| time <= turn.now) {
             return self.end(row, Some(stored));
         }
+
         let Some(firing) = self.firings.get_mut(row) else { return };
-        let (handle, cancel) = AbortHandle::new_pair();
-        turn.completions.push(Completion { row: row.clone(), number: stored.number, future, cancel });
-        firing.phase = Phase::Running { _future: Cancel(handle) };
-        if let Some(time) = cut_at {
-            self.cut(row, time, turn);
+        firing.is_step = future.is_step;
+        let (call, task) = Call::new(future);
+        turn.completions.push(Completion { row: row.clone(), number: stored.number, task });
+        firing.phase = Phase::Running(call);
+        if let Some(run) = run {
+            self.signal(row, &run, turn);
         }
     }
 
@@ -336,6 +358,12 @@ impl Reminders {
             }
             let Some(stored) = due.read(turn.table)? else { continue };
             let Due { row, timing } = due;
+            if Mark::of(&stored.why).is_some() {
+                self.adopt(row, &stored, turn);
+                // That may have taken the last place, so the other reminders wait in the agenda again.
+                self.put_back(waiting);
+                break;
+            }
             if self.is_of_paused_flow(&row, &stored) {
                 continue;
             }
@@ -368,16 +396,13 @@ impl Reminders {
                 && content == stored.content
             {
                 self.open.take(row.entity_type, 1);
-                let firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None, cut_at: None };
-                self.firings.insert(row.clone(), firing);
+                self.firings.insert(row.clone(), Firing::new(number));
                 self.start(&row, &stored, future, turn);
                 // The entity is not busy, so its other reminders wait in the agenda again.
-                for due in waiting {
-                    self.lane(row.entity_type).agenda.add(&due.row, due.timing);
-                }
+                self.put_back(waiting);
                 break;
             }
-            let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None, cut_at: None };
+            let mut firing = Firing::new(number);
             // An earlier leader may have tried what was due when the runner started.
             if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
                 turn.mark(row.clone(), stored.number, timing);
@@ -393,6 +418,12 @@ impl Reminders {
             break;
         }
         Ok(())
+    }
+
+    fn put_back(&mut self, waiting: VecDeque<Due>) {
+        for due in waiting {
+            self.lane(due.row.entity_type).agenda.add(&due.row, due.timing);
+        }
     }
 
     /// Takes the commit of a row.
@@ -412,7 +443,9 @@ impl Reminders {
             self.hurried.remove(row);
         }
         // In the other phases, an answer or a commit is still to come.
-        if let Some(Firing { number, phase: Phase::Running { .. } | Phase::Waiting(_), .. }) = self.firings.get(row) {
+        if let Some(Firing { number, phase: Phase::Running(_) | Phase::Carried { .. } | Phase::Waiting(_), .. }) =
+            self.firings.get(row)
+        {
             let stored = turn.table.entity_row(row)?;
             if stored.as_ref().is_none_or(|stored| stored.number != *number) {
                 self.end(row, stored.as_ref());
@@ -432,6 +465,9 @@ impl Reminders {
             review::judge_move(row, timing, turn)?;
         }
         self.changed(row, timing, turn)?;
+        if let Some(mark) = to.as_ref().and_then(|(_, why)| Mark::of(why)) {
+            self.marked(row, mark, turn);
+        }
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
         match firing.phase {
             // The mark is committed, so the attempt may begin.
@@ -447,7 +483,7 @@ impl Reminders {
 
     /// Takes the future of a handler that is not committed yet.
     pub(super) fn left_open(&mut self, row: &RowName, number: Number, future: Completing) {
-        self.lane(row.entity_type).has_called = true;
+        self.lane(row.entity_type).note(&future);
         if let Some(Firing { phase: Phase::Asked(place), .. }) =
             self.firings.get_mut(row).filter(|it| it.number == number)
         {
@@ -457,7 +493,7 @@ impl Reminders {
 
     /// Takes the future of a step whose opening is not committed yet.
     pub(super) fn offered(&mut self, row: RowName, content: Bytes, future: Completing) {
-        self.lane(row.entity_type).has_called = true;
+        self.lane(row.entity_type).note(&future);
         // Without its offer, a run that waits for a place takes no memory. It asks its entity for the future later.
         if self.offers.len() < FIRINGS_MAX || self.offers.contains_key(&row) {
             self.offers.insert(row, (content, future));
@@ -499,7 +535,8 @@ impl Reminders {
                 // The answer shows that the attempt has crashed no node.
                 let before = firing.unmarked.take().unwrap_or(stored.timing);
                 let timing = Timing { lost: 0, ..before };
-                if stored.timing != timing || stored.why != REMINDER_WAITS {
+                // Another cause would replace the mark of a handover, and the carrier would drop the result.
+                if firing.handover.is_none() && (stored.timing != timing || stored.why != REMINDER_WAITS) {
                     turn.shift(row.clone(), stored.number, timing, REMINDER_WAITS);
                 }
                 let until = turn.room_at(timing.due);
@@ -510,25 +547,35 @@ impl Reminders {
         Ok(())
     }
 
-    /// Takes the result of a future.
+    /// Takes the end of a future, unless the carrier has it.
     pub(super) fn completed(
         &mut self,
         row: &RowName,
         number: Number,
-        result: Result<StoredMessage, Failed>,
+        end: CallEnd,
         turn: &mut Turn<'_>,
     ) -> io::Result<()> {
-        let is_running =
-            |firing: &&mut Firing| firing.number == number && matches!(firing.phase, Phase::Running { .. });
-        let Some(firing) = self.firings.get_mut(row).filter(is_running) else { return Ok(()) };
-        match result {
-            Ok(message) => {
+        match self.firings.get(row) {
+            Some(firing @ Firing { phase: Phase::Running(_), .. }) if firing.number == number => {
+                self.take_end(row, number, end, turn)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn take_end(&mut self, row: &RowName, number: Number, end: CallEnd, turn: &mut Turn<'_>) -> io::Result<()> {
+        let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
+        match end {
+            CallEnd::Answered(message) => {
                 firing.result = Some(message);
                 firing.phase = Phase::Completing;
                 ask(self.opening, row, firing, turn);
                 Ok(())
             }
-            Err(failure) => self.answered(row, number, Err(Setback::Failed(failure)), turn),
+            CallEnd::Failed(why) => self.answered(row, number, Err(Setback::Failed(Failed::answered(why))), turn),
+            CallEnd::Unstorable(why) => self.answered(row, number, Err(Setback::Failed(Failed::held(why))), turn),
+            // The row fires again. A cancelled run then begins with its undos.
+            CallEnd::CutOff => self.release(row, turn),
         }
     }
 
@@ -543,10 +590,9 @@ impl Reminders {
 
     /// Removes a firing. Its row, which is now `stored`, may have come due meanwhile.
     fn end(&mut self, row: &RowName, stored: Option<&EntityRow>) {
-        if let Some(Firing { cut_at: Some(at), .. }) = self.firings.remove(row) {
-            self.cuts.remove(&(at, row.key()));
+        if self.firings.remove(row).is_some_and(|firing| firing.has_place) {
+            self.open.give_back(row.entity_type, 1);
         }
-        self.open.give_back(row.entity_type, 1);
         if let Some(stored) = stored {
             self.lane(row.entity_type).agenda.add(row, stored.timing);
         }

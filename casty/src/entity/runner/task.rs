@@ -1,28 +1,28 @@
 //! The task of a runner. It passes inputs to the core, and carries out its requests, calls and moves.
 
 use std::io;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
-use futures_util::future::Abortable;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::carrier::{self, Carried};
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::meters::RunnerMeters;
-use super::turn::{Completion, Failed, Request, Setback, Target, Turn};
+use super::turn::{Completion, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
-use crate::actor::{Access, AskFailure, Failure};
+use crate::actor::{Access, AskFailure};
 use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
+use crate::entity::api::handle::EntityPath;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Leading;
 use crate::entity::router::{NewRequest, Router, Submit};
+use crate::entity::scan::shard_for;
 use crate::entity::shard::shard_of;
 use crate::entity::table::{Command, EntityRow, RowName, Step, decode_command};
 use crate::ledger::{Number, Operation, RunRow, Space, millis};
@@ -74,6 +74,8 @@ impl Task {
             groups: groups_of(router),
             opening: parts.opening,
             window: router.settings.window,
+            // A carrier that is cut off has dropped its attempt long before that is retried.
+            lease: carrier::patience(router).saturating_mul(2),
         };
         let started_at = millis(router.env().now());
         let core = Core::new(&setting, shared.outbox.clone(), &Turn::new(started_at, 0, &parts.table))?;
@@ -255,6 +257,9 @@ impl Task {
         for completion in turn.completions {
             self.start(completion);
         }
+        for carried in turn.carried {
+            self.carry(carried);
+        }
         if !turn.moves.is_empty() {
             (self.parts.commit)(turn.moves.into_iter().map(Step::Move).collect());
         }
@@ -269,23 +274,24 @@ impl Task {
         }
     }
 
-    /// Runs the future of a `complete_later`. Its result returns as an event.
-    fn start(&self, Completion { row, number, future, cancel }: Completion) {
+    /// Runs a call. Its end returns as an event.
+    fn start(&self, Completion { row, number, task }: Completion) {
         let events = self.shared.events.clone();
-        let future = Abortable::new(AssertUnwindSafe(future).catch_unwind(), cancel);
-        spawn_boxed(future.map(move |ended| {
-            let result = match ended {
-                Ok(Ok(Ok(message))) => Ok(message),
-                Ok(Ok(Err(why))) if why.is_unstorable_value() => Err(Failed::held(why.to_string())),
-                Ok(Ok(Err(why))) => Err(Failed::answered(why.to_string())),
-                Ok(Err(panic)) => {
-                    Err(Failed::answered(format!("its future has panicked: {}", Failure::from_panic(panic).reason)))
-                }
-                // The core has cancelled the call.
-                Err(_) => return,
-            };
-            let _ = events.send(Event::Input(Input::Completed(row, number, result)));
-        }));
+        spawn_boxed(async move {
+            if let Some(end) = task.run().await {
+                let _ = events.send(Event::Input(Input::Completed(row, number, end)));
+            }
+        });
+    }
+
+    /// Passes an attempt to the node's carrier.
+    fn carry(&self, carried: Carried) {
+        let family = self.parts.group.id().family();
+        let RowName { entity_type, entity, .. } = carried.row.clone();
+        let mut path = EntityPath::of(self.parts.router.clone(), family, entity_type, shard_for(family), entity);
+        // If reports waited behind a rush of calls, their attempts would be dropped.
+        path.is_urgent = true;
+        self.parts.carrier.carry(path, carried);
     }
 
     /// Passes a request to the router. Its answer returns as an event.
@@ -340,7 +346,7 @@ impl Drop for Task {
             tracing::warn!(
                 group = %self.parts.group.id(),
                 calls,
-                "cut off `complete_later` calls, because this node has lost the group or its majority; they are made again"
+                "cut off `complete_later` calls or attempts of flows, because this node has lost the group or its majority; they are made again"
             );
         }
         self.parts.crowding.set((self.parts.group.id(), self.parts.opening.1), Vec::new());

@@ -9,19 +9,19 @@ use parking_lot::{Condvar, Mutex};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::Abortable;
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::turn::{Completion, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
 use crate::base::RangeScan;
 use crate::base::{GroupId, Level, bucket_of};
 use crate::codec::tag;
+use crate::entity::orders::CallEnd;
 use crate::entity::table::{EntityRow, GroupState, Move, RowName, SharedState, Timing, post_name};
 use crate::ledger::{
     Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
     pack, pack_with,
 };
-use crate::ledger::{Answer, FlowOf, InvocationId, Kind, RunRow, StepAddress, StepName};
+use crate::ledger::{Answer, Completing, FlowOf, InvocationId, Kind, RunRow, StepAddress, StepName};
 use crate::storage::{Change, FrozenRows, KeyScan, MemoryState, StagedRows, StateStore};
 
 const GROUP: GroupId = GroupId(1);
@@ -30,6 +30,8 @@ const HOUR: u64 = 3_600 * SECOND;
 
 /// A type alone gets 8 places for reminders, and 4 for the posts to a group.
 const WINDOW: usize = 64;
+
+const LEASE: Duration = Duration::from_secs(10);
 
 /// The only entity type that the node runs. Its message `m` is a flow.
 const WITH_FLOWS: u32 = 77;
@@ -59,6 +61,10 @@ struct Test {
     failures: usize,
 }
 
+fn setting() -> Setting {
+    Setting { group: GROUP, families: 1, groups: vec![GROUP], opening: (1, 1), window: WINDOW, lease: LEASE }
+}
+
 fn message() -> StoredMessage {
     StoredMessage { name: "m".to_owned(), version: 1, schema: String::new(), body: Bytes::new(), seed: None }
 }
@@ -82,8 +88,7 @@ impl Test {
 
     /// Starts a runner on a table with this many rows so far, and lets a moment pass.
     fn after(table: SharedState, now: u64, rows: u64) -> Self {
-        let setting = Setting { group: GROUP, families: 1, groups: vec![GROUP], opening: (1, 1), window: WINDOW };
-        let core = Core::new(&setting, Arc::default(), &Turn::new(now, 0, &table)).unwrap();
+        let core = Core::new(&setting(), Arc::default(), &Turn::new(now, 0, &table)).unwrap();
         let (moves, requests, calls) = Default::default();
         let mut test = Self { core, table, now, uptime: 0, rows, moves, requests, calls, failures: 0 };
         test.wait(1);
@@ -191,7 +196,7 @@ impl Test {
     fn leave_open(&mut self) -> Number {
         let Request { row, number, .. } = &self.requests[0];
         let (row, number) = (row.clone(), *number);
-        self.turn([Input::LeftOpen(row.clone(), number, std::future::pending().boxed())]);
+        self.turn([Input::LeftOpen(row.clone(), number, Completing::later(std::future::pending().boxed()))]);
         self.set_open(&row, None);
         self.answer(Ok(()));
         number
@@ -206,8 +211,7 @@ impl Test {
 
     /// Returns whether the oldest call is cancelled.
     fn is_cancelled(&mut self) -> bool {
-        let Completion { future, cancel, .. } = self.calls.remove(0);
-        Abortable::new(future, cancel).now_or_never().is_some()
+        self.calls.remove(0).task.run().now_or_never().is_some()
     }
 
     fn guard(&self, place: usize) -> Guard {
@@ -288,7 +292,7 @@ fn calls_beyond_the_limit_are_late_and_do_not_fail() {
     }
     assert_eq!((test.calls.len(), test.failures, test.moves.len()), (4_096, 0, 0));
     let Completion { row, number, .. } = test.calls.remove(0);
-    test.turn([Input::Completed(row, number, Ok(message()))]);
+    test.turn([Input::Completed(row, number, CallEnd::Answered(message()))]);
     test.handle();
     assert_eq!(test.requests.len(), 1, "the next firing gets the place");
 }
@@ -300,7 +304,7 @@ fn a_new_setting_applies_after_the_open_firing_and_a_removal_cancels_its_call() 
     let number = test.leave_open();
     test.set_open(&row, Some(reminder(test.now)));
     assert!(test.requests.is_empty() && !test.is_cancelled());
-    test.turn([Input::Completed(row.clone(), number, Ok(message()))]);
+    test.turn([Input::Completed(row.clone(), number, CallEnd::Answered(message()))]);
     assert!(test.has_result());
     // The commit of the next setting arrives before the answer.
     test.remind(&row, test.now);
@@ -438,7 +442,7 @@ fn an_offered_future_starts_without_a_request_and_only_if_its_row_is_committed()
     for is_committed in [true, false] {
         let (mut test, row) = (Test::new(), name(1, "a", "r"));
         let content = pack(&reminder(if is_committed { test.now } else { 0 }));
-        test.turn([Input::Offered(row.clone(), content, std::future::pending().boxed())]);
+        test.turn([Input::Offered(row.clone(), content, Completing::later(std::future::pending().boxed()))]);
         assert!(test.calls.is_empty());
         test.remind(&row, test.now);
         assert_eq!((test.calls.len(), test.requests.len()), if is_committed { (1, 0) } else { (0, 1) });
@@ -585,7 +589,7 @@ fn a_result_that_finds_no_room_is_kept_and_its_call_is_not_repeated() {
     let (mut test, row) = (Test::new(), name(1, "a", "r"));
     test.remind(&row, test.now);
     let number = test.leave_open();
-    test.turn([Input::Completed(row, number, Ok(message()))]);
+    test.turn([Input::Completed(row, number, CallEnd::Answered(message()))]);
     test.answer(Err(Setback::NoRoom));
     test.commit();
     test.steer(Course::WindingDown);
@@ -603,7 +607,7 @@ fn a_runner_that_winds_down_waits_for_calls_and_fires_other_types_meanwhile() {
     test.remind(&name(2, "a", "other"), test.now);
     assert_eq!((test.handle(), test.requests.len()), ("other".to_owned(), 0));
     assert!(!test.core.has_reached_course());
-    test.turn([Input::Completed(calling, number, Ok(message()))]);
+    test.turn([Input::Completed(calling, number, CallEnd::Answered(message()))]);
     test.handle();
     test.remind(&name(2, "a", "other"), test.now);
     assert!(test.core.has_reached_course() && test.requests.is_empty());
@@ -762,7 +766,7 @@ fn with_cold_reminders() -> (Test, Arc<Reads>) {
 fn a_runner_that_starts_reads_two_reminders_of_each_type() {
     let (test, reads) = with_cold_reminders();
     reads.scanned.store(0, Ordering::Relaxed);
-    let reminders = super::reminders::Reminders::new((1, 1), WINDOW, &test.table).unwrap();
+    let reminders = super::reminders::Reminders::new(&setting(), WINDOW, &test.table).unwrap();
     assert_eq!(reminders.types(), [0, 1]);
     assert_eq!(reads.scanned.load(Ordering::Relaxed), 4);
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use futures_util::future::AbortRegistration;
-
+use super::call::CallTask;
+use super::carrier::Carried;
 use crate::actor::AskFailure;
 use crate::base::{EntityId, Home, Level, StableMap, stable_hash_parts};
 use crate::entity::retention::{Loss, Room};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
-use crate::ledger::{Completing, FlowOf, Number, RunRow};
+use crate::ledger::{FlowOf, Number, RunRow};
 
 /// The delay after a failed attempt. It doubles with each further one.
 const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -56,6 +56,7 @@ pub(super) struct Turn<'a> {
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
     pub(super) completions: Vec<Completion>,
+    pub(super) carried: Vec<Carried>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
     /// The entity type of each row that has begun to fail.
@@ -85,8 +86,7 @@ pub(super) struct Request {
 pub(super) struct Completion {
     pub(super) row: RowName,
     pub(super) number: Number,
-    pub(super) future: Completing,
-    pub(super) cancel: AbortRegistration,
+    pub(super) task: CallTask,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -170,6 +170,7 @@ impl<'a> Turn<'a> {
             moves: Vec::new(),
             requests: Vec::new(),
             completions: Vec::new(),
+            carried: Vec::new(),
             failures: Vec::new(),
             first_failures: Vec::new(),
             stuck_runs: Vec::new(),

@@ -25,6 +25,9 @@ const END_OF_NAME: u8 = 0xff;
 /// The name of the first entry in the transcript of a run whose keys have the names of their steps.
 const NAMED_KEYS: &str = "named keys";
 
+/// Follows the form of an interrupted run. No starter begins with this byte. Level 4.
+const INTERRUPTED: u8 = 0x80;
+
 /// The content of a run's row. It begins like that of an open firing, so it can also be read as one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunRow {
@@ -327,28 +330,39 @@ impl RunRow {
         }
 
         let (mut form, length) = decode_prefix(rest)?;
-        match (&mut form, &rest[length..]) {
-            (Form::Run(course), starter @ [_, ..]) => course.starter = Some(decode(starter)?),
-            // This fails if any bytes are left.
-            (_, rest) => decode(rest)?,
+        let mut rest = &rest[length..];
+        if let Form::Run(course) = &mut form {
+            if let [INTERRUPTED, after @ ..] = rest {
+                course.is_interrupted = true;
+                rest = after;
+            }
+            if !rest.is_empty() {
+                course.starter = Some(decode(std::mem::take(&mut rest))?);
+            }
         }
+        // This fails if any bytes are left.
+        decode::<()>(rest)?;
         Ok(Some(Self { form, ..run }))
     }
 
     /// Decodes a content only if it is a run that is [stuck](Self::trouble), [withdraws](Self::withdraws) its call, or may
-    /// [cut](Self::cut_at) its attempt. The table and the runner need nothing of any other run.
+    /// [cut](Self::cut_at) or interrupt its attempt. The table and the runner need nothing of any other run.
     pub(crate) fn watched(content: &[u8]) -> Option<Self> {
         if content.first() == Some(&WATCHED) { Self::of(content).ok().flatten() } else { None }
     }
 
     pub(crate) fn pack(&self) -> Bytes {
-        let is_watched = self.withdraws() || self.cut_at().is_some() || self.trouble().is_some();
+        let is_watched =
+            self.withdraws() || self.cut_at().is_some() || self.trouble().is_some() || self.is_interrupted();
         let mut out = Vec::with_capacity(256 + self.tail.len());
         out.push(if is_watched { WATCHED } else { RUNNING });
         // A run has only numbers, texts and bytes.
         let _ = encode_into(self, &mut out);
         if self.form != Form::Released {
             let _ = encode_into(&self.form, &mut out);
+        }
+        if self.is_interrupted() {
+            out.push(INTERRUPTED);
         }
         if let Some(starter) = self.starter() {
             let _ = encode_into(&starter, &mut out);

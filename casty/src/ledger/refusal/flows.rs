@@ -21,6 +21,11 @@ pub(crate) enum FlowFault {
     )]
     RunsBelowLevel,
     #[error(
+        "cannot interrupt a run until the cluster's upgrade to casty 0.1.4 is final; upgrade all nodes, and see \
+         `NodeConfig::level_after` and `level_max`"
+    )]
+    InterruptionsBelowLevel,
+    #[error(
         "cannot begin or cancel a run in `on_start`, which runs whenever the entity is loaded; do it in a handler, or set a reminder with \
          the message of the flow"
     )]

@@ -17,7 +17,7 @@ pub use self::when::When;
 use super::guard::Effect;
 use super::refusal::FlowFault;
 use super::{Address, CLOCK_TOLERANCE, Closed, Completing, FlowOf, InvocationId, Ledger, Number, Opening, Operation};
-use super::{CancelCause, Route, RunKey, Seed, Verdict, millis, pack, pack_with, unpack_with};
+use super::{CancelCause, CompletingFuture, Route, RunKey, Seed, Verdict, millis, pack, pack_with, unpack_with};
 use super::{Own, Payload, Refusal, Rows, Rule, RunRow, Seen, Space, Stop, StoredMessage, StoredPost, Trigger};
 use crate::base::{Level, Span};
 
@@ -257,11 +257,11 @@ impl Ledger {
     }
 
     /// Leaves the running reminder open until a future has ended.
-    pub(crate) fn complete_later(&mut self, future: Completing) -> Result<(), Refusal> {
+    pub(crate) fn complete_later(&mut self, future: CompletingFuture) -> Result<(), Refusal> {
         if self.firing().is_none_or(|firing| firing.is_result) {
             return Err(Rule::CompleteLaterWithoutFiring.into());
         }
-        match self.draft().own.completing.get_mut().replace(future) {
+        match self.draft().own.completing.get_mut().replace(Completing::later(future)) {
             Some(_) => Err(Rule::CompleteLaterTwice.into()),
             None => Ok(()),
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, interval, timeout};
+use tokio::time::{Instant, interval, timeout, timeout_at};
 
 use super::admission::Admission;
 use super::leave::has_replacement;
@@ -38,6 +38,9 @@ const ABSENT_MAX: Duration = Duration::from_secs(2);
 
 /// How often the node checks whether they have.
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
+
+/// How often a node that waits for its attempts checks whether it leads a group again.
+const CARRYING_PERIOD: Duration = Duration::from_millis(250);
 
 /// Passes the work of a stopping node to others.
 pub(crate) struct HandOver {
@@ -85,8 +88,41 @@ impl HandOver {
         join_all(moves).await;
     }
 
+    /// Waits for the attempts that this node carries, and [drains](Self::drain_regions) the groups that it still leads.
+    /// The handover has begun at `began`.
+    pub(crate) async fn drain(&self, began: Instant) -> Arc<Mutex<Drain>> {
+        let carrier = self.replicas.carrier();
+        let patience = self.replicas.time_to_drain();
+        // A slow handover must not push the stop beyond the grace period of its supervisor.
+        let deadline = (Instant::now() + patience).min(began + patience * 3 / 2);
+        if !carrier.is_empty() {
+            tracing::info!(allowed = ?patience, "waiting for running attempts of flows before this node stops");
+        }
+
+        // The node still votes, so it can win an election meanwhile. A drained region would start no new runs.
+        while !carrier.is_empty() && !self.leads_entities() && Instant::now() < deadline {
+            let _ = timeout_at(deadline.min(Instant::now() + CARRYING_PERIOD), carrier.emptied()).await;
+            self.hand_over_all(&self.core.host().groups()).await;
+        }
+
+        let drain = self.drain_regions().await;
+        if !carrier.is_empty() {
+            // A region that was splitting must not start further attempts while the node waits.
+            let mut drain = drain.lock().await;
+            while drain.add(self.replicas.regions().all(), deadline.duration_since(Instant::now())).await {}
+            drain.open();
+        }
+        carrier.finish(deadline).await;
+        drain
+    }
+
+    fn leads_entities(&self) -> bool {
+        let has_region = |group: &Group| self.replicas.regions().get(group.id()).is_some();
+        self.core.host().groups().iter().any(|group| has_region(group) && group.leadership().borrow().ours.is_some())
+    }
+
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
-    pub(crate) async fn drain_regions(&self) -> Arc<Mutex<Drain>> {
+    async fn drain_regions(&self) -> Arc<Mutex<Drain>> {
         let mut shared = self.drain.lock().await;
         if let Some(drain) = shared.upgrade() {
             return drain;

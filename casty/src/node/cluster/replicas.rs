@@ -12,7 +12,7 @@ use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use super::splitting::Splitter;
 use crate::base::{BoxError, GroupId, NodeKey, StableMap, line};
-use crate::entity::region::{ENDINGS_MAX, Haste, RegionParts, SETTLING_MAX};
+use crate::entity::region::{Carrier, ENDINGS_MAX, Haste, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
 use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies};
 use crate::node::NodeConfig;
@@ -40,6 +40,7 @@ pub(crate) struct Replicas {
     live: Arc<LiveEntities>,
     replies: Arc<Replies>,
     crowding: Arc<Crowding>,
+    carrier: Arc<Carrier>,
     holds_reminders: bool,
     drain_timeout: Duration,
     placing: tokio::sync::Mutex<()>,
@@ -64,6 +65,7 @@ impl Replicas {
             live: Arc::new(LiveEntities::new(config.live_entities_max)),
             replies: Arc::default(),
             crowding: Arc::default(),
+            carrier: Arc::default(),
             holds_reminders: config.holds_reminders,
             drain_timeout: config.drain_timeout,
             placing: tokio::sync::Mutex::default(),
@@ -89,6 +91,10 @@ impl Replicas {
 
     pub(crate) fn crowding(&self) -> &Arc<Crowding> {
         &self.crowding
+    }
+
+    pub(crate) fn carrier(&self) -> &Carrier {
+        &self.carrier
     }
 
     /// Returns the tables of all data groups of which this node has a replica.
@@ -418,6 +424,7 @@ impl Replicas {
             live: self.live.clone(),
             replies: self.replies.clone(),
             crowding: self.crowding.clone(),
+            carrier: self.carrier.clone(),
             holds_reminders: self.holds_reminders,
             drain_timeout: self.drain_timeout,
         }

@@ -431,12 +431,16 @@ impl NodeConfig {
         self
     }
 
-    /// Sets how long a group waits for running handlers and for open [`complete_later`](crate::Ctx::complete_later) calls before it
-    /// moves or splits, or its node stops. Default: 10 s. A time above one hour counts as one hour, with a warning.
+    /// Sets how long running work may take to finish before it is cut off, and runs again as after a crash. Default: 10 s. A
+    /// time above one hour counts as one hour, with a warning.
     ///
-    /// The time counts from the beginning of the wait. Handlers get at least half of it after the calls. Work that takes longer is cut off,
-    /// and runs again as after a crash. Meanwhile, further messages for the slow handlers wait, and so
-    /// do the reminders of types with open calls. The process needs one and a half times as long to stop.
+    /// - A stopping node hands its groups over, and then waits this long for its running
+    ///   [attempts](crate::guide::flows#long-attempts-and-deploys). That delays only the stopping process.
+    /// - Before a group moves or splits, or its node stops, it waits this long for running handlers and
+    ///   [`complete_later`](crate::Ctx::complete_later) calls. Handlers get at least half of the time after the calls.
+    ///   Meanwhile, further messages for the slow handlers wait, and so do the reminders of types with open calls.
+    ///
+    /// The process needs up to one and a half times as long to stop.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
         self.drain_timeout = timeout;
         self

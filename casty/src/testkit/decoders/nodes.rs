@@ -14,7 +14,7 @@ use crate::base::{
 };
 use crate::codec::decode;
 use crate::entity::controls::Controls;
-use crate::entity::orders::{Activity, Repair, Watch};
+use crate::entity::orders::{Activity, Advice, CallEnd, CallReport, Mark, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, Place, RowName, RunCount, RunCounts,
@@ -116,6 +116,7 @@ pub fn guard(bytes: &[u8]) -> bool {
             // The first byte only says what the table may skip, so two contents can have one value.
             check_round_trip(body, decode, |run| run.pack().to_vec())
         }
+        Some((21, body)) => check::<(CallReport, Advice)>(body),
         Some((18, body)) => check::<History>(body),
         Some((19, body)) => check_body(body, samples::queue_again, Vec::clone),
         Some((14, body)) => check::<Put>(body),
@@ -303,6 +304,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     };
     let key = KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone(), scope: None };
     let reply = StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body.clone() };
+    let report =
+        |end, advice| encoded(&(21_u8, CallReport { name: body.clone(), number, mark: Mark(300), end }, advice));
     vec![
         encoded(&(14_u8, Put::Delete)),
         encoded(&(14_u8, Put::Change(replacement.clone()))),
@@ -326,6 +329,12 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
         [&[20], &*samples::scheduled(run_row()).pack()].concat(),
+        [&[20], &*samples::interrupted(run_row()).pack()].concat(),
+        report(None, Advice::Continue),
+        report(Some(CallEnd::Answered(message.clone())), Advice::Interrupt),
+        report(Some(CallEnd::Failed("why".to_owned())), Advice::Cancel),
+        report(Some(CallEnd::Unstorable("why".to_owned())), Advice::Drop),
+        report(Some(CallEnd::CutOff), Advice::Drop),
         [&[17], &*samples::fanning(run_row()).pack()].concat(),
         encoded(&(13_u8, message.clone().into_child().awaited_by(&caller))),
         encoded(&(13_u8, StoredMessage::cancelling(&step.clone().of_item(7)))),

@@ -53,7 +53,7 @@ use super::replies::Charge;
 use super::search::LeaderSearch;
 use crate::base::{Caller, EntityId, NodeKey, RequestId, label, line};
 use crate::cell::{HOOK_SHARD, Handled, Report};
-use crate::codec::tag;
+use crate::codec::{encode_transient, tag};
 use crate::entity::external::SaveError;
 use crate::entity::orders::{FORBIDDEN, Order};
 use crate::entity::protocol::Outcome;
@@ -406,6 +406,13 @@ impl OpenRegion {
                     Some(true) => return self.confirm(id, reasons::flag(true), 0),
                     Some(false) => reasons::flag(false),
                     None => Outcome::Full,
+                }
+            }
+            // The advice of a deposed leader can only be late, so it needs no read index.
+            Some(Ok(Order::ReportCall(report))) => {
+                match self.starts.node.report_call(session.entity_type, &request.entity, report) {
+                    Ok(advice) => Outcome::Value(encode_transient(&advice).unwrap_or_default().into()),
+                    Err(why) => Outcome::Refused(why),
                 }
             }
             Some(Ok(Order::Repair(repair))) => {

@@ -17,12 +17,12 @@ use super::limits::Limits;
 use super::runs::{At, Ending, ITEM_BYTES_MAX, Order, Plan, STUCK_AFTER, step_with_undo};
 use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, Retry, RunKey, RunRow, StepAddress};
 use super::{StepEnd, StepName, Stop, Undo};
-use crate::base::{label, line};
+use crate::base::{Interruption, label, line};
 use crate::codec::plain::Cursor;
 use crate::codec::{DecodeError, EncodeError, Format, decode, tag};
 use crate::ledger::refusal::{FlowFault, StepFault};
 use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
-use crate::ledger::{Route, Seed};
+use crate::ledger::{CompletingFuture, Route, Seed};
 
 /// The longest name of a step that is no call, in bytes.
 const STEP_NAME_BYTES_MAX: usize = 128;
@@ -102,6 +102,8 @@ pub(crate) struct Replay {
     /// Whether this firing has run the closure of a `with`.
     has_changed: bool,
     halt: Option<Halt>,
+    /// The signal for the attempt that this firing starts, if the function has asked for it.
+    interruption: Option<Interruption>,
 }
 
 /// Why the function does not get past a step.
@@ -165,7 +167,13 @@ impl Replay {
             is_opening: false,
             has_changed: false,
             halt,
+            interruption: None,
         }
+    }
+
+    /// Returns the signal for the next attempt. Only the runner sets it, so the function cannot branch on it.
+    pub(crate) fn interruption(&mut self) -> Interruption {
+        self.interruption.get_or_insert_with(Interruption::new).clone()
     }
 
     /// Returns the key of the run of a `#[flow]`.
@@ -460,6 +468,9 @@ impl Replay {
             for cancel in ledger.draft().own.cancels_own_run.take().into_iter().chain(deleted) {
                 self.run.row.take_cancel(&cancel);
             }
+            if std::mem::take(&mut ledger.draft().own.interrupts_own_run) {
+                self.run.row.interrupt();
+            }
         } else if let Some(Some(RunRow { next, stop, .. })) = ledger.attempt(|ledger| ledger.run(&self.run.name)) {
             self.run.row.next = next;
             self.run.row.stop = stop;
@@ -536,8 +547,11 @@ impl Replay {
         self.halt_with(completing.boxed());
     }
 
-    fn halt_with(&mut self, future: Completing) {
-        self.halt = Some(if self.is_opening { Halt::Offers(future) } else { Halt::Runs(future) });
+    fn halt_with(&mut self, future: CompletingFuture) {
+        // An undo must finish, whatever has happened to its run.
+        let interruption = if self.run.row.undoing().is_some() { None } else { self.interruption.take() };
+        let call = Completing { future, is_step: true, interruption };
+        self.halt = Some(if self.is_opening { Halt::Offers(call) } else { Halt::Runs(call) });
     }
 
     /// Opens a call. A run whose call is open [does not fire](Ledger::judge_run), so no call is posted twice.

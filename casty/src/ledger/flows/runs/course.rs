@@ -52,9 +52,11 @@ pub(crate) struct Course {
     pub(crate) was_bound: bool,
     /// Whether the open step follows an `added`.
     pub(crate) is_added: bool,
-    /// From level 4 on, it ends the row.
+    /// From level 4 on, this and the next field end the row if they are set.
     #[serde(skip)]
     pub(crate) starter: Option<Starter>,
+    #[serde(skip)]
+    pub(crate) is_interrupted: bool,
 }
 
 /// How a call or an attempt is taken back.
@@ -274,6 +276,7 @@ impl RunRow {
         *self = Self { began: self.began, stop: self.stop, form: std::mem::take(&mut self.form), ..next };
         if let Some(course) = self.course_mut() {
             course.round += 1;
+            course.is_interrupted = false;
             course.has_then = has_then;
             course.was_bound |= course.bound_by.take().is_some();
         }

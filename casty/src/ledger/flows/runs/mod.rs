@@ -12,6 +12,7 @@ mod course;
 mod fan;
 mod first;
 mod history;
+mod interruption;
 mod items;
 mod key;
 mod past;

@@ -276,7 +276,7 @@ impl Ledger {
         }
     }
 
-    fn queued_run(&self, key: RunKey) -> Result<Option<RunRow>, Refusal> {
+    pub(super) fn queued_run(&self, key: RunKey) -> Result<Option<RunRow>, Refusal> {
         if key == RunKey::of_queue(key.flow()) {
             return Ok(None);
         }

@@ -60,6 +60,12 @@ pub(crate) fn scheduled(released: RunRow) -> RunRow {
     RunRow { form: Form::Run(Box::new(course)), ..released }
 }
 
+pub(crate) fn interrupted(released: RunRow) -> RunRow {
+    let mut run = scheduled(released);
+    run.interrupt();
+    run
+}
+
 pub(crate) fn failed() -> StoredMessage {
     let step = StepAddress { name: KEY.name(), run: InvocationId::of(&[]), place: 300 };
     StoredMessage::failing(step, &Failure::new("why", Some(1_000)), "u8", &[7])

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::ROUTER;
-use crate::base::{BoxError, NodeKey, RequestId};
+use crate::base::{BoxError, EntityId, NodeKey, RequestId};
 use crate::cell::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
 use crate::entity::meters::EntityMeters;
+use crate::entity::orders::{Advice, CallReport};
 use crate::entity::programs::Lack;
 use crate::entity::region::open::{CellKey, Requests, Started, Starting, Surroundings};
 use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{Acknowledge, EntityTypes, ExternalStore};
+use crate::ledger::Refusal;
 use crate::state::Layout;
 use crate::storage::MemoryEntityStore;
 
@@ -125,6 +127,10 @@ impl Surroundings for Node {
 
     fn belongs_to_run(&self, _: &RowName) -> bool {
         false
+    }
+
+    fn report_call(&self, _: u32, _: &EntityId, _: CallReport) -> Result<Advice, Refusal> {
+        Ok(Advice::Drop)
     }
 
     fn time_of_retry(&self, _: &RowName) -> Option<u64> {
