@@ -3,7 +3,7 @@
 pub use casty_macros::SortKey;
 
 #[cfg(feature = "cluster")]
-pub use crate::entity::{Entry, LookUp, ReplyLookUp};
+pub use crate::entity::{Entry, Follow, Followed, LookUp, ReplyLookUp};
 pub use crate::state::index::Index;
-pub use crate::state::map::{Map, Range};
+pub use crate::state::map::{Cursor, Map, Page, ParseCursorError, Range};
 pub use crate::state::sort_key::{AsKey, Prefixed, SortKey};

@@ -43,6 +43,7 @@ mod transport;
 mod types;
 
 pub use acknowledge::Acknowledge;
+pub use api::follow::{Follow, Followed};
 pub use api::futures::{AskEntity, SendEntity};
 pub use api::handle::{Entities, EntityRef};
 pub use api::keyed::Key;

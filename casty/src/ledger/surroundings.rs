@@ -47,6 +47,11 @@ pub(crate) trait GroupView: Send + Sync {
         0
     }
 
+    /// Returns a number that differs between clusters, and that a restore changes.
+    fn cluster_id(&self) -> u64 {
+        0
+    }
+
     /// Returns the committed rows, or why the entity cannot have any.
     fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
         Err(NoTable::NoNode)

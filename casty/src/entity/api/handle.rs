@@ -268,6 +268,7 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const ID_BYTES_MAX: usize = EFFECT_BYTES_MAX;
 
 /// The untyped address of an entity.
+#[derive(Clone)]
 pub(in crate::entity) struct EntityPath {
     pub(in crate::entity) router: Arc<Router>,
     pub(in crate::entity) home: Home,

@@ -3,6 +3,7 @@
 //! They turn each call into a request for the [router](super::router), or for the ledger of the calling entity.
 
 mod flow;
+pub(super) mod follow;
 pub(super) mod futures;
 pub(super) mod handle;
 pub(super) mod keyed;
@@ -11,5 +12,6 @@ pub(super) mod look_up;
 mod partial;
 mod post;
 pub(super) mod runs;
+mod shared_reads;
 pub(super) mod stuck;
 pub(super) mod subscribe;

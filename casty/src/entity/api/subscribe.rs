@@ -3,7 +3,8 @@
 //! The streams of one process with the same entity and message share a feed. In each round, the feed has the region [note](Watch) it, and
 //! then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a window, and does not
 //! keep its entity in memory. The feed of a run works alike: only the end of the run finds its note, and its read is a scan.
-//! The news of that end usually brings the answer, and then counts as a round.
+//! The news of that end usually brings the answer, and then counts as a round. The feed of an entity's
+//! [followers](super::shared_reads) only keeps the note, and leaves the reads to them.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -21,6 +22,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::handle::EntityPath;
+use super::shared_reads::FollowedEntities;
 use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
 use crate::base::{EntityId, Level, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
@@ -37,9 +39,9 @@ const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
 const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
 
 /// How often a feed reads after an error, or if the region makes no note.
-const POLL_PERIOD: Duration = Duration::from_secs(1);
+pub(super) const POLL_PERIOD: Duration = Duration::from_secs(1);
 
-type Answer = Result<Bytes, AskFailure>;
+pub(super) type Answer = Result<Bytes, AskFailure>;
 
 /// The stream of [`Entities::subscribe`](crate::entity::Entities::subscribe). Its items are those of an ask.
 #[must_use = "nothing is read until it is polled"]
@@ -116,7 +118,10 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 }
 
 /// The feeds of a node or a client.
-pub(in crate::entity) struct Feeds(Mutex<Registry>);
+pub(in crate::entity) struct Feeds {
+    registry: Mutex<Registry>,
+    pub(super) followed: FollowedEntities,
+}
 
 /// The entity type, the id and the question of a feed.
 type Read = (u32, EntityId, Question);
@@ -127,6 +132,8 @@ pub(super) enum Question {
     Message(u32, Bytes),
     /// A run, and the encoded scan that asks how far it has come.
     Run(RunKey, Bytes),
+    /// Whether the entity may have changed. The answer is the number of the round.
+    Change,
 }
 
 #[derive(Default)]
@@ -158,16 +165,19 @@ impl Feeds {
     /// Numbers the feeds above those of this node's earlier processes. A region may still have their notes, and would send the
     /// outcomes of their runs to the feeds with the same numbers.
     pub(in crate::entity) fn counting_from(numbered: u64) -> Self {
-        Self(Mutex::new(Registry { numbered, ..Registry::default() }))
+        Self {
+            registry: Mutex::new(Registry { numbered, ..Registry::default() }),
+            followed: FollowedEntities::default(),
+        }
     }
 
     pub(in crate::entity) fn wake(&self, feed: u64) {
-        self.0.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
+        self.registry.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
     }
 
     /// Gives the streams of a run's feed the answer that has come with the news of its end.
     pub(in crate::entity) fn end(&self, feed: u64, answer: Bytes) {
-        let Some(feed) = self.0.lock().by_number.get(&feed).cloned() else { return };
+        let Some(feed) = self.registry.lock().by_number.get(&feed).cloned() else { return };
         let mut round = 0;
         feed.demand.send_modify(|demand| {
             demand.begun += 1;
@@ -203,7 +213,7 @@ impl Reader {
     fn join(path: EntityPath, question: Question) -> Self {
         let router = path.router.clone();
         let read = (path.entity_type, path.id.clone(), question);
-        let Registry { by_read, by_number, numbered } = &mut *router.feeds.0.lock();
+        let Registry { by_read, by_number, numbered } = &mut *router.feeds.registry.lock();
         let start = || {
             let last = watch::Sender::new((0, Err(AskFailure::Stopped)));
             let feed = Arc::new(Feed { last, demand: watch::Sender::default(), changed: Notify::new() });
@@ -228,15 +238,19 @@ impl Reader {
                 return None;
             }
             self.next = round + 1;
-            let is_new = match (&answer, &self.last) {
-                (Err(failure), Some(Err(last))) => std::mem::discriminant(failure) != std::mem::discriminant(last),
-                (answer, last) => Some(answer) != last.as_ref(),
-            };
-            if is_new {
+            if is_news(&answer, self.last.as_ref()) {
                 self.last = Some(answer.clone());
                 return Some((answer, self));
             }
         }
+    }
+}
+
+/// Returns whether an answer differs from the last one. Failures of one kind count as equal.
+pub(super) fn is_news(answer: &Answer, last: Option<&Answer>) -> bool {
+    match (answer, last) {
+        (Err(failure), Some(Err(last))) => std::mem::discriminant(failure) != std::mem::discriminant(last),
+        _ => Some(answer) != last,
     }
 }
 
@@ -262,7 +276,7 @@ impl Feed {
                 () = &mut rounds => true,
             };
             // A stream joins under this lock.
-            let mut registry = path.router.feeds.0.lock();
+            let mut registry = path.router.feeds.registry.lock();
             if is_closed || self.last.is_closed() {
                 registry.by_read.remove(&read);
                 registry.by_number.remove(&number);
@@ -298,7 +312,7 @@ impl Feed {
                 contact = router.contact_at(path.home);
                 let watch = Watch { feed, last: noted, next: noted + 1 };
                 let is_unchanged = match question {
-                    Question::Message(..) => region.order::<bool>(WATCH, &watch).await,
+                    Question::Message(..) | Question::Change => region.order::<bool>(WATCH, &watch).await,
                     Question::Run(run, _) => {
                         let order = if router.level() >= Level::OUTCOME_NEWS { WATCH_OUTCOME } else { WATCH_RUN };
                         region.order::<bool>(order, &(watch, *run)).await
@@ -318,13 +332,14 @@ impl Feed {
                 }
             });
             // A run ends only once, so its feed cannot be woken too often.
-            let mut pause = matches!(question, Question::Message(..)).then_some(ROUND_PERIOD_MIN);
+            let mut pause = matches!(question, Question::Message(..) | Question::Change).then_some(ROUND_PERIOD_MIN);
             if let Some(round) = round {
                 let answer = match question {
-                    Question::Message(tag, body) => path.read(*tag, body.to_vec()),
-                    Question::Run(_, scan) => region.read(SCAN, scan.to_vec()),
+                    Question::Message(tag, body) => path.read(*tag, body.to_vec()).await,
+                    Question::Run(_, scan) => region.read(SCAN, scan.to_vec()).await,
+                    Question::Change => Ok(round.to_le_bytes().to_vec()),
                 };
-                let answer = answer.await.map(Bytes::from);
+                let answer = answer.map(Bytes::from);
                 if answer.is_err() {
                     // A read that panics restarts its entity, and that can be a change.
                     (noted, look_at, pause) = (noted + 1, Instant::now(), Some(POLL_PERIOD));

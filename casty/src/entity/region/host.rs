@@ -139,6 +139,7 @@ impl Surroundings for OnNode {
             epoch,
             key,
             entity_type,
+            cluster_id: self.parts.cluster_id,
             table,
             meters: meters.clone(),
             has_news: false.into(),
@@ -180,6 +181,7 @@ struct CellHost {
     epoch: u64,
     key: CellKey,
     entity_type: u32,
+    cluster_id: u64,
     /// `None` if a database keeps the entity.
     table: Option<Weak<Table>>,
     meters: Arc<EntityMeters>,
@@ -195,6 +197,10 @@ impl GroupView for CellHost {
     fn founding_id(&self) -> u64 {
         // Without a table, no record is committed.
         self.table.as_ref().and_then(Weak::upgrade).map_or(0, |table| table.types.founding_id())
+    }
+
+    fn cluster_id(&self) -> u64 {
+        self.cluster_id
     }
 
     fn count_run(&self, flow: &'static str, event: RunEvent) {

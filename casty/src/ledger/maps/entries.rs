@@ -6,7 +6,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{entry_name, map_name};
-use crate::base::{BoxError, RangeScan};
+use crate::base::{BoxError, RangeScan, stable_hash_parts};
 use crate::ledger::overlay::Overlay;
 use crate::ledger::{GroupView, Owner, Space};
 use crate::state::StoredEntries;
@@ -52,5 +52,9 @@ impl StoredEntries for Entries {
         // The table may read a disk.
         drop(overlay);
         Ok(self.group.rows()?.scan(self.group.entity_type(), self.owner.id(), Space::Entries, &prefix, scan)?)
+    }
+
+    fn owner_hash(&self) -> u64 {
+        stable_hash_parts(&[&self.group.cluster_id().to_le_bytes(), self.owner.id().as_str().as_bytes()])
     }
 }

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use self::entries::Entries;
 use super::{Ledger, Operation, Payload, Refusal, Space, Unsealed, are_checks_on};
-use crate::base::{Direction, Level, RangeScan, Span};
+use crate::base::{Direction, Level, RangeScan, RequestId, Span, stable_hash_parts};
 use crate::state::declared::has_push;
 use crate::state::{Changes, MapOf, RawMap, Restoring, StoredEntries, bytes_of, headers_in, key_of, value_bytes};
 
@@ -147,7 +147,13 @@ impl Maps {
                 id
             }
             Some(_) => return Err(Unsealed::ForeignMap),
-            None if map.has_changes() => self.new_id()?,
+            None if map.has_changes() => {
+                // Only these maps can be followed.
+                if self.has_push[position] {
+                    map.set_salt(self.salt());
+                }
+                self.new_id()?
+            }
             // A map gets an id with its first entry.
             None => {
                 changes.places.push(None);
@@ -221,6 +227,12 @@ impl Maps {
         }
         self.highest += 1;
         Ok(self.highest)
+    }
+
+    /// Returns a number that differs for each request to this entity.
+    fn salt(&self) -> u64 {
+        let RequestId { session, sequence } = self.entries.owner.request();
+        stable_hash_parts(&[&session.origin.0.to_le_bytes(), &session.shard.to_le_bytes(), &sequence.to_le_bytes()])
     }
 
     /// Returns the highest id of the entity's dropped maps in the table, or 0.

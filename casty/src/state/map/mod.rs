@@ -1,7 +1,9 @@
 //! A persistent field whose entries stay in the table of their entity's group.
 
+mod cursor;
 mod fail;
 mod field;
+mod page;
 mod raw;
 #[cfg(test)]
 mod tests;
@@ -15,11 +17,14 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::cursor::{Cursor, ParseCursorError};
 use self::fail::fail;
 pub(crate) use self::field::InMap;
 #[cfg(feature = "cluster")]
 pub(crate) use self::field::SHOWN_ENTRIES;
 pub use self::field::{MapField, convert_entry};
+pub use self::page::Page;
+pub(crate) use self::page::Step;
 pub use self::raw::RawMap;
 pub(super) use self::raw::split_entry;
 pub(crate) use self::raw::{
@@ -214,6 +219,15 @@ impl<V: Serialize + DeserializeOwned> Map<u64, V> {
         let next = next.unwrap_or_else(|| fail("find the next key", &"it has had the highest one"));
         self.raw.set(bytes_of::<u64>(&next), None, Some(entry_of(&value)));
         next
+    }
+
+    /// Returns up to `limit` entries from the key `from` on, for a caller that
+    /// [follows](crate::cluster::Entities::follow) this map.
+    ///
+    /// The page ends early with the entry that reaches 64 KiB. A `limit` of 0 counts as 1. No page has the key
+    /// `u64::MAX`, because no cursor lies behind it.
+    pub fn page(&self, from: u64, limit: usize) -> Page<V> {
+        Page::read(&self.raw, from, limit).filter_map(|_, entry| Some(self.value_of(&entry)))
     }
 }
 

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::fail::fail;
-use crate::base::{BoxError, CollectTree, Direction, Page, RangeScan, Span};
+use crate::base::{BoxError, CollectTree, Direction, Page, RangeScan, Span, stable_hash_parts};
 use crate::codec::fields::StateBytes;
 use crate::codec::plain::{Cursor, put_number};
 use crate::codec::{decode, encode};
@@ -25,12 +25,20 @@ pub(crate) const MAP_PAGE_BYTES_MAX: usize = 1 << 20;
 /// The version in an entry that the running program has written, until a record gives it a real one.
 pub(super) const PRESENT: u32 = 0;
 
+/// The low bits of a revision, which count records. If they ever overflow, followers see one needless reset.
+const REVISION_COUNT_BITS: u32 = 36;
+
 /// The entries that the maps of one entity have in earlier records. Errors say why they cannot be read.
 pub(crate) trait StoredEntries: Send + Sync {
     fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, BoxError>;
 
     /// Offers `scan` the entries of a map as its next layers.
     fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError>;
+
+    /// Returns a hash of the entity and its cluster, which a restore changes.
+    fn owner_hash(&self) -> u64 {
+        0
+    }
 }
 
 thread_local! {
@@ -58,7 +66,8 @@ impl Drop for Restoring {
 pub(crate) struct Header {
     /// Tells the rows of this map from those of all other maps that the entity has, or has dropped. `None` until an entry is stored.
     pub(crate) id: Option<u64>,
-    /// Rises with each record that changes entries, so that the state changes too.
+    /// Rises with each record that changes entries, so that the state changes too. Its high bits are the
+    /// [salt](RawMap::set_salt).
     revision: u64,
     pub(crate) len: u64,
     /// The size of the keys and values.
@@ -202,6 +211,22 @@ impl RawMap {
     /// Removes the highest key from the header. Only `push` needs it, and it saves `get` a read of the table.
     pub(crate) fn forget_highest(&mut self) {
         self.header.highest = None;
+    }
+
+    /// Tells a new map from earlier ones with its id, which is used again after the rows of a dropped map are removed.
+    ///
+    /// The salt is the start of the revision. Every release only counts on from there, and so preserves it.
+    pub(crate) fn set_salt(&mut self, salt: u64) {
+        // The highest bit stays clear, so that the revision cannot overflow.
+        self.header.revision = (salt << REVISION_COUNT_BITS) & (u64::MAX >> 1);
+    }
+
+    /// Returns a hash that differs for all other maps, and for a restored copy of this one. Users store it in their
+    /// cursors, so it must not change. A map has none until its first entry is stored.
+    pub(super) fn identity(&self) -> Option<u64> {
+        let owner = self.stored.as_ref()?.owner_hash();
+        let salt = self.header.revision >> REVISION_COUNT_BITS;
+        Some(stable_hash_parts(&[&owner.to_le_bytes(), &self.header.id?.to_le_bytes(), &salt.to_le_bytes()]))
     }
 
     /// Takes the changes for a record of this `version`. From now on, the map reads them from `entries`, under `id`.

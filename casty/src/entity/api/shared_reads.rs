@@ -1,0 +1,148 @@
+//! The reads that the followers of one entity share within a process.
+//!
+//! One task subscribes to the changes of the entity. After each change, it sends each distinct message of the waiting
+//! followers once. Followers with different cursors thereby reach the same end of the map, and share a read from then on.
+//!
+//! A follower only joins a read that has not been sent yet, so its pages never go back in time.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, SetOnce};
+use tokio::task::JoinHandle;
+
+use super::handle::EntityPath;
+use super::subscribe::{Answer, Question, answers};
+use crate::base::{EntityId, StableMap, spawn_boxed};
+
+/// The most reads that the followers of one entity have under way, so that they cannot fill its mailbox.
+const SHARED_READS_MAX: usize = 16;
+
+/// The entities that a node or a client follows, by their types and ids.
+#[derive(Default)]
+pub(super) struct FollowedEntities(Mutex<StableMap<(u32, EntityId), Weak<SharedReads>>>);
+
+/// The handle of the followers. The task ends with the last one.
+pub(super) struct SharedReads {
+    reader: Arc<Reader>,
+    task: JoinHandle<()>,
+}
+
+/// The answer to a read, and how many changes were known when it was sent.
+#[derive(Clone)]
+pub(super) struct Reading {
+    pub(super) changes: u64,
+    pub(super) answer: Answer,
+}
+
+/// Reads by the tags and bodies of their messages. The result is `None` if the router has closed.
+type Reads = StableMap<(u32, Bytes), Arc<SetOnce<Option<Reading>>>>;
+
+struct Reader {
+    path: EntityPath,
+    queue: Mutex<Queue>,
+    has_due: Notify,
+}
+
+#[derive(Default)]
+struct Queue {
+    changes: u64,
+    /// The reads that are sent next.
+    due: Reads,
+    /// The reads that wait for a change.
+    parked: Reads,
+    is_closed: bool,
+}
+
+impl SharedReads {
+    pub(super) fn join(path: &EntityPath) -> Arc<Self> {
+        let mut followed = path.router.feeds.followed.0.lock();
+        let known = followed.entry((path.entity_type, path.id.clone())).or_default();
+        if let Some(shared) = known.upgrade() {
+            return shared;
+        }
+        let reader = Arc::new(Reader { path: path.clone(), queue: Mutex::default(), has_due: Notify::new() });
+        let shared = Arc::new(Self { task: spawn_boxed(reader.clone().run()), reader });
+        *known = Arc::downgrade(&shared);
+        shared
+    }
+
+    /// Sends a message as soon as more than `seen` changes are known, so with 0 at once. Returns `None` if the node or
+    /// client has stopped.
+    pub(super) async fn read(&self, tag: u32, body: Bytes, seen: u64) -> Option<Reading> {
+        let result = {
+            let mut queue = self.reader.queue.lock();
+            if queue.is_closed {
+                return None;
+            }
+            if seen > 0 && seen == queue.changes {
+                queue.parked.entry((tag, body)).or_default().clone()
+            } else {
+                self.reader.has_due.notify_one();
+                queue.due.entry((tag, body)).or_default().clone()
+            }
+        };
+        result.wait().await.clone()
+    }
+}
+
+impl Drop for SharedReads {
+    fn drop(&mut self) {
+        self.task.abort();
+        let path = &self.reader.path;
+        let key = (path.entity_type, path.id.clone());
+        let mut followed = path.router.feeds.followed.0.lock();
+        // A new follower may have replaced the entry already.
+        if followed.get(&key).is_some_and(|known| known.strong_count() == 0) {
+            followed.remove(&key);
+        }
+    }
+}
+
+impl Reader {
+    async fn run(self: Arc<Self>) {
+        let mut changes = answers(self.path.clone(), Ok(Question::Change));
+        // The first item says that the region reports changes from now on. An earlier read could miss one.
+        let mut event = changes.next().await.map(|_| true);
+        while let Some(has_changed) = event {
+            self.send_reads(has_changed).await;
+            event = tokio::select! {
+                biased;
+                change = changes.next() => change.map(|_| true),
+                () = self.has_due.notified() => Some(false),
+            };
+        }
+
+        let mut queue = self.queue.lock();
+        queue.is_closed = true;
+        for result in queue.due.values().chain(queue.parked.values()) {
+            _ = result.set(None);
+        }
+    }
+
+    async fn send_reads(&self, has_changed: bool) {
+        let (changes, reads) = {
+            let mut queue = self.queue.lock();
+            // Followers come and go while an entity is idle.
+            queue.parked.retain(|_, result| Arc::strong_count(result) > 1);
+            let mut reads = Vec::new();
+            if has_changed {
+                queue.changes += 1;
+                reads.extend(queue.parked.drain());
+            }
+            reads.extend(queue.due.drain());
+            (queue.changes, reads)
+        };
+
+        let sending = stream::iter(reads).for_each_concurrent(SHARED_READS_MAX, |((tag, body), result)| async move {
+            // Its followers may have left during the earlier reads.
+            if Arc::strong_count(&result) > 1 {
+                let answer = self.path.read(tag, body.into()).await.map(Bytes::from);
+                _ = result.set(Some(Reading { changes, answer }));
+            }
+        });
+        sending.await;
+    }
+}
