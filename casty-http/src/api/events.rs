@@ -1,7 +1,8 @@
-//! Subscriptions as server-sent events.
+//! Subscriptions and followed maps as server-sent events.
 
 use std::convert::Infallible;
-use std::future::pending;
+use std::io::Write;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +10,12 @@ use axum::Extension;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use casty::data::Cursor;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, Method};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, Sleep, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::auth::{Auth, Call};
@@ -49,24 +51,26 @@ impl Streams {
         Some((self.places.take(caller, closed.clone(), limit)?, closed))
     }
 
-    /// Returns the response that sends the answers of a subscription.
+    /// Returns the response that sends these items.
     pub(super) fn open(
         &self,
         auth: &Auth,
         caller: Arc<str>,
         call: Call,
-        answers: BoxStream<'static, Answer>,
+        items: BoxStream<'static, Event>,
     ) -> Result<Response, Problem> {
         if call.0.head.method == Method::HEAD {
             return Ok(response(Body::from_stream(stream::empty::<Result<Bytes, Infallible>>())));
         }
         let refusal = || Problem::at_limit("open the stream", Limit::Streams(self.places.limit));
         let (place, closed) = self.take_place(caller, usize::MAX).ok_or_else(refusal)?;
-        let comment_at = Instant::now() + COMMENT_PERIOD;
-        let events = Events { answers, auth: auth.clone(), call, closed, comment_at, _place: place };
+
+        let ended = ended(closed.clone(), call.extensions().get().cloned());
+        let next_comment = Box::pin(sleep(COMMENT_PERIOD));
+        let events = Events { items, auth: auth.clone(), call, closed, next_comment, _place: place };
         let events =
             stream::unfold(events, async |mut events| Some((Ok::<_, Infallible>(events.next().await?), events)));
-        Ok(response(Body::from_stream(events)))
+        Ok(response(Body::from_stream(events.take_until(ended))))
     }
 }
 
@@ -97,55 +101,87 @@ impl Refusal {
         let limit = problem.limit.map(Extension);
         // An `EventSource` gives up for good at any status but 200. It connects again after a stream that has ended.
         if self.takes_only_events && problem.kind == Kind::Unavailable {
-            return (limit, response(event("retry: 3000\nevent: problem\n", &problem.to_json()).into()))
+            return (limit, response(event(None, "retry: 3000\nevent: problem\n", &problem.to_json()).into()))
                 .into_response();
         }
         (limit, problem).into_response()
     }
 }
 
+/// An item of a stream.
+pub enum Event {
+    /// A reply of a subscription, or a failed read.
+    Answer(Answer),
+    Entry(Cursor, Answer),
+    /// A gap or a reset, by its name.
+    Jump(&'static str, Cursor),
+}
+
 struct Events {
-    answers: BoxStream<'static, Answer>,
+    items: BoxStream<'static, Event>,
     auth: Auth,
     call: Call,
     closed: CancellationToken,
-    comment_at: Instant,
+    next_comment: Pin<Box<Sleep>>,
     _place: Place,
 }
 
 impl Events {
     /// Waits for the next event. A stream that ends is no error, so a browser connects again.
     async fn next(&mut self) -> Option<Bytes> {
-        let stopped = async {
-            match self.call.extensions().get() {
-                Some(Stopping(stopping)) => stopping.cancelled().await,
-                None => pending().await,
-            }
-        };
-        let reply = tokio::select! {
+        tokio::select! {
             biased;
-            () = self.closed.cancelled() => return None,
-            () = stopped => return None,
-            () = sleep_until(self.comment_at) => None,
-            answer = self.answers.next() => Some(self.call.0.route.reply(answer?)),
-        };
-        let problem = match reply {
-            Some(Ok(json)) => return Some(event("", json.get().as_bytes())),
-            Some(Err(problem)) => problem,
-            None => {
-                self.comment_at = Instant::now() + COMMENT_PERIOD;
-                let Err(problem) = self.auth.admit(&self.call).await else { return Some(Bytes::from_static(b":\n\n")) };
-                self.closed.cancel();
-                problem
+            () = &mut self.next_comment => {}
+            item = self.items.next() => return Some(self.encode(item?)),
+        }
+
+        self.next_comment.as_mut().reset(Instant::now() + COMMENT_PERIOD);
+        let Err(problem) = self.auth.admit(&self.call).await else { return Some(Bytes::from_static(b":\n\n")) };
+        self.closed.cancel();
+        Some(problem_event(None, problem))
+    }
+
+    fn encode(&self, item: Event) -> Bytes {
+        let (id, answer) = match item {
+            Event::Answer(answer) => (None, answer),
+            Event::Entry(cursor, answer) => (Some(cursor), answer),
+            // A browser ignores an event without data.
+            Event::Jump(name, cursor) => {
+                return event(Some(cursor), &format!("event: {name}\n"), cursor.key().to_string().as_bytes());
             }
         };
-        // In a browser, an event with the name `error` could not be told from a lost connection.
-        Some(event("event: problem\n", &problem.or_not_applied(false).to_json()))
+        match self.call.0.route.reply(answer) {
+            Ok(json) => event(id, "", json.get().as_bytes()),
+            Err(problem) => problem_event(id, problem),
+        }
     }
 }
 
+/// Completes when a stream is closed, or its server stops.
+async fn ended(closed: CancellationToken, stopping: Option<Stopping>) {
+    match stopping {
+        Some(stopping) => _ = closed.run_until_cancelled(stopping.begun()).await,
+        None => closed.cancelled().await,
+    }
+}
+
+fn problem_event(id: Option<Cursor>, problem: Problem) -> Bytes {
+    // In a browser, an event with the name `error` could not be told from a lost connection.
+    event(id, "event: problem\n", &problem.or_not_applied(false).to_json())
+}
+
 /// Returns an event. A line break in JSON is whitespace, which only a `RawValue` in a reply can have.
-fn event(name_line: &str, json: &[u8]) -> Bytes {
-    let data = json.iter().copied().filter(|byte| !matches!(byte, b'\r' | b'\n'));
-    name_line.bytes().chain(*b"data: ").chain(data).chain(*b"\n\n").collect()
+fn event(id: Option<Cursor>, name_line: &str, json: &[u8]) -> Bytes {
+    let mut event = Vec::with_capacity(name_line.len() + json.len() + 64);
+    if let Some(id) = id {
+        // Writing to memory cannot fail.
+        _ = writeln!(event, "id: {id}");
+    }
+    event.extend_from_slice(name_line.as_bytes());
+    event.extend_from_slice(b"data: ");
+    for part in json.split(|byte| matches!(byte, b'\r' | b'\n')) {
+        event.extend_from_slice(part);
+    }
+    event.extend_from_slice(b"\n\n");
+    event.into()
 }

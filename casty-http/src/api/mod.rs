@@ -9,6 +9,7 @@ mod fault;
 mod find;
 mod finite;
 mod flows;
+mod follow;
 mod integers;
 mod key;
 mod openapi;
@@ -56,6 +57,7 @@ use self::events::{EVENT_STREAMS_MAX, Streams};
 use self::fault::Fault;
 pub use self::fault::RouteError;
 pub use self::flows::JsonOutcome;
+pub use self::follow::JsonPage;
 use self::route::{Action, Answer, ErrorStatus, Message, Route};
 pub use self::routes::{JsonReply, Routes};
 pub(crate) use self::runs::PREFER;
@@ -368,6 +370,9 @@ impl Config {
             Action::Post(ask) | Action::Get(ask) => ask(id, key, message)?,
             Action::Subscribe(subscribe) => {
                 return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, message)?);
+            }
+            Action::Follow(follow) => {
+                return self.streams.open(&self.auth, caller, call.clone(), follow(id, follow::cursor(head)?));
             }
             Action::Find(find) => {
                 let query = head.uri.query().unwrap_or_default();

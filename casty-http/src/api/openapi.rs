@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use casty::data::Cursor;
 use casty::durable::RunId;
 use http::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -12,6 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::events::EVENT_STREAM;
 use super::find::Paging;
+use super::follow::LAST_EVENT_ID;
 use super::key::IDEMPOTENCY_KEY_BYTES_MAX;
 use super::route::{Action, Form, Route};
 use super::runs::{CAUSES, Flow, Verb, WAIT_MAX};
@@ -103,6 +105,16 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
         parameters.retain(|parameter| !find.shared.iter().any(|name| parameter["name"] == *name));
         parameters.extend(query(&plain(Paging::json_schema(&mut schemas.reader))));
     }
+    if let Action::Follow(_) = route.action {
+        let schema = Cursor::json_schema(&mut schemas.reader);
+        for (name, place, about) in [
+            ("from", "query", "The id of the last event that the caller has, or the first key that it wants."),
+            (LAST_EVENT_ID, "header", "Overrides `from`. A browser sends it when it reconnects."),
+        ] {
+            parameters
+                .push(json!({ "name": name, "in": place, "required": false, "description": about, "schema": schema }));
+        }
+    }
     if route.has_run() {
         let schema = run_id_schema();
         parameters.push(json!({ "name": "run", "in": "path", "required": true, "description": "The id of the run.", "schema": schema }));
@@ -184,6 +196,12 @@ fn responses(route: &Route, schemas: &mut Generators) -> Value {
     let mut responses = json!({ "default": response("A problem.", PROBLEM_JSON, &problem) });
     if let Action::Subscribe(_) = route.action {
         let about = "Server-sent events. The data of an event is the whole reply as JSON, or a problem if the event has that name.";
+        responses["200"] = response(about, EVENT_STREAM, &json!({ "type": "string", "x-event-data": reply }));
+        return responses;
+    }
+    if let Action::Follow(_) = route.action {
+        let about = "Server-sent events. The data of an unnamed event is the next entry as `[key, value]`. `gap` says that \
+            entries have expired, `reset` that the map starts over, and `problem` that a read has failed.";
         responses["200"] = response(about, EVENT_STREAM, &json!({ "type": "string", "x-event-data": reply }));
         return responses;
     }

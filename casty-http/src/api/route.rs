@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use casty::AskError;
+use casty::data::Cursor;
 use casty::durable::{Key, ScanError};
 use casty::text::{label, line};
 use futures_util::future::BoxFuture;
@@ -20,6 +21,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
+use super::events::Event;
 use super::find::Find;
 use super::runs::{Flow, Verb};
 use super::{Admitted, Callers, integers};
@@ -52,7 +54,10 @@ pub(super) type Ask =
     dyn Fn(&str, Option<Key>, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
 
 /// Parses a message, and subscribes to the entity with this id.
-type Subscribe = dyn Fn(&str, Message<'_>) -> Result<BoxStream<'static, Answer>, Problem> + Send + Sync;
+type Subscribe = dyn Fn(&str, Message<'_>) -> Result<BoxStream<'static, Event>, Problem> + Send + Sync;
+
+/// Follows a map of the entity with this id.
+type Follow = dyn Fn(&str, Cursor) -> BoxStream<'static, Event> + Send + Sync;
 
 /// Parses an input, and runs the function of the program.
 type Run = dyn Fn(Admitted, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
@@ -63,6 +68,7 @@ pub(super) enum Action {
     Post(Box<Ask>),
     Get(Box<Ask>),
     Subscribe(Box<Subscribe>),
+    Follow(Box<Follow>),
     Find(Find),
     Run(Box<Run>),
     Flow(Verb, Arc<dyn Flow>),
@@ -186,7 +192,9 @@ impl Route {
         match self.action {
             Action::Post(_) => Method::POST,
             Action::Run(_) if self.is_write => Method::POST,
-            Action::Get(_) | Action::Subscribe(_) | Action::Find(..) | Action::Run(_) => Method::GET,
+            Action::Get(_) | Action::Subscribe(_) | Action::Follow(_) | Action::Find(..) | Action::Run(_) => {
+                Method::GET
+            }
             Action::Flow(verb, _) => verb.method(),
         }
     }

@@ -1,4 +1,5 @@
-//! The list of the messages that can be called. Only this and [`flows`](super::flows) are generic, and so compiled with a user's crate.
+//! The list of the messages that can be called. Only this, [`flows`](super::flows) and [`follow`](super::follow) are
+//! generic, and so compiled with a user's crate.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use casty::AskError;
 use casty::actor::{Access, Handles, Registered, WireMessage, WireReply};
 use casty::cluster::Entities;
-use casty::data::{Index, LookUp, Prefixed, SortKey};
+use casty::data::{Cursor, Index, LookUp, Page, Prefixed, SortKey};
 use casty::durable::{HandlesFlow, RunId};
 use futures_util::StreamExt;
 use http::StatusCode;
@@ -18,9 +19,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Callers;
+use super::events::Event;
 use super::find::{Find, Paging};
 use super::finite::to_json;
 use super::flows::{FlowOf, JsonOutcome};
+use super::follow::{JsonEntries, JsonPage};
 use super::path_value::PathValue;
 use super::route::{Action, Answer, Ask, MakeSchema, Message, Route, Schemas};
 use super::runs::{Flow, Verb};
@@ -133,9 +136,32 @@ impl<A: Registered, Last> Routes<A, Last> {
     {
         let entities = self.entities.clone();
         let subscribe = move |id: &str, message: Message<'_>| {
-            Ok(entities.subscribe::<M>(id, message.parse::<M>()?).map(<A::Reply as Json<_, _>>::answer).boxed())
+            let replies = entities.subscribe::<M>(id, message.parse::<M>()?);
+            Ok(replies.map(|reply| Event::Answer(<A::Reply as Json<_, _>>::answer(reply))).boxed())
         };
         self.with(name, Action::Subscribe(Box::new(subscribe)))
+    }
+
+    /// Adds `GET /{type}/{id}/{name}`, which returns the items of [`Entities::follow`] as server-sent events.
+    ///
+    /// The id of each event is its cursor, so a browser that reconnects to any node gets each entry once. The stream
+    /// starts at the header `Last-Event-ID`, or else at `?from=`, or else at the start of the map.
+    /// [The manual](crate::manual#following-a-map) has an example.
+    pub fn follow<M: WireMessage, V: Send + 'static>(
+        self,
+        name: &str,
+        message: impl Fn(u64) -> M + Send + Sync + 'static,
+    ) -> Routes<A, M>
+    where
+        A: Handles<M, Ok = Page<V>, Reply: JsonPage<V, <A as Handles<M>>::Error>>,
+    {
+        let entities = self.entities.clone();
+        let message = Arc::new(message);
+        let follow = move |id: &str, from: Cursor| {
+            let message = message.clone();
+            entities.follow(id, from, move |key| message(key)).map(<A::Reply as JsonEntries<_, _>>::event).boxed()
+        };
+        self.with_schemas(name, <A::Reply as JsonEntries<_, _>>::schemas(), Action::Follow(Box::new(follow)))
     }
 
     /// Adds the routes of a [`#[flow]`](casty::flow). `POST /{type}/{id}/{name}` takes its message as JSON, and begins a run. `GET` and
@@ -272,9 +298,15 @@ impl<A: Registered, Last> Routes<A, Last> {
         M: WireMessage + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
+        self.with_schemas(name, <A::Reply as Json<_, _>>::schemas::<M>(), action)
+    }
+
+    fn with_schemas<M: WireMessage>(self, name: &str, schemas: Schemas, action: Action) -> Routes<A, M>
+    where
+        A: Handles<M>,
+    {
         let Self { entities, mut routes, callers, .. } = self;
         let added_at = routes.len();
-        let schemas = <A::Reply as Json<_, _>>::schemas::<M>();
         routes.push(Route {
             message_type: Some(M::NAME),
             is_write: A::ACCESS == Access::Write,

@@ -8,6 +8,7 @@ mod calls;
 mod client;
 mod endpoints;
 mod flows;
+mod following;
 mod http2;
 mod keys;
 mod log;
