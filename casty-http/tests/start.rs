@@ -1,9 +1,13 @@
-//! The routes with which `run` starts. It takes over the signals of its process, so this is a test program of its own.
+//! The routes with which `run` starts, and its stop. It takes over the signals of its process, so this is a test
+//! program of its own.
 
 #![allow(clippy::expect_used, missing_docs, unreachable_pub)]
 
 #[path = "api/log.rs"]
 mod log;
+#[cfg(unix)]
+#[path = "start/stop.rs"]
+mod stop;
 
 use std::future::poll_fn;
 use std::pin::pin;

@@ -11,6 +11,7 @@ use std::io::IsTerminal;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use casty::BoxError;
@@ -35,6 +36,9 @@ use crate::{Admin, Api, Body, FileError, RouteError, Server, meters, open_files,
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
 const WRONG_SETTINGS: u8 = 78;
 
+/// How long a node that stops lets its requests finish before it hands its groups over. Ordinary ones end by then.
+const HANDOVER_DELAY: Duration = Duration::from_millis(100);
+
 /// Runs a node as a service, and returns the exit code of the process.
 ///
 /// 1. It writes the log to stderr and records metrics, unless the program has a subscriber or a recorder. `RUST_LOG` sets the filter.
@@ -43,7 +47,8 @@ const WRONG_SETTINGS: u8 = 78;
 /// 3. When the node is ready, it calls `setup`. Then the [service](App::serve) listens at `http.api`, `/readyz` passes, and systemd is
 ///    notified.
 /// 4. On SIGTERM or Ctrl-C, `/readyz` fails. After `http.shutdown_delay`, it closes its ports, finishes all requests, and
-///    [shuts the node down](Node::shutdown). A second signal stops it at once.
+///    [shuts the node down](Node::shutdown). If a response takes long, the node [hands over](Node::hand_over)
+///    meanwhile. A second signal stops it at once.
 ///
 /// Under systemd, it reports what the node waits for, sends the heartbeats for `WatchdogSec`, and gives the lines of its log their
 /// priorities. It ignores SIGHUP, unless the process belongs to a terminal.
@@ -285,7 +290,7 @@ impl Process {
         tracing::info!("an operator has asked this node to leave the cluster");
         systemd::announce(Phase::Leaving);
         self.withdraw(true).await;
-        Listening::finish(&mut self.api).await;
+        Self::finish_api(&mut self.api, app.node.hand_over()).await;
         while let Err(error) = app.node.leave().await {
             tracing::error!(error = %line(&error), "cannot leave the cluster yet; trying again");
         }
@@ -346,9 +351,19 @@ impl Process {
         self.is_ready = false;
     }
 
+    /// Finishes the program's requests, without letting long ones delay the handover.
+    async fn finish_api(api: &mut Option<Listening>, hand_over: impl Future<Output = ()>) {
+        if tokio::time::timeout(HANDOVER_DELAY, Listening::finish(api)).await.is_err() {
+            tokio::join!(Listening::finish(api), hand_over);
+        }
+    }
+
     async fn stop(&mut self, works: bool) {
         self.withdraw(works).await;
-        tokio::join!(Listening::finish(&mut self.api), Listening::finish(&mut self.admin));
+        let admin = Listening::finish(&mut self.admin).shared();
+        // A backup that an operator has started needs its leaders.
+        let hand_over = admin.clone().then(|()| self.app.node.hand_over());
+        tokio::join!(Self::finish_api(&mut self.api, hand_over), admin);
         self.app.node.shutdown().await;
     }
 }

@@ -65,6 +65,8 @@ pub(super) struct Activity {
     waker: Option<Waker>,
     /// The place among the connections with streams, which all its streams share.
     stream_place: Weak<OwnedSemaphorePermit>,
+    /// Whether the output may hold events, even if their stream has ended.
+    has_streamed: bool,
     upgraded: Option<Upgraded>,
 }
 
@@ -98,6 +100,7 @@ impl Activity {
             is_http2: false,
             waker: None,
             stream_place: Weak::new(),
+            has_streamed: false,
             upgraded: None,
         }))
     }
@@ -108,11 +111,16 @@ impl Activity {
         if self.is_http2 || is_upgraded {
             self.waker.get_or_insert_with(|| waker.clone());
         }
-        let has_stream = self.stream_place.strong_count() > 0;
+        let has_only_streams = self.has_streamed && self.open == self.stream_place.strong_count();
         match (self.stalled_since, stopped_at) {
             (_, Some(stopped_at)) if is_upgraded => Some(stopped_at + LAST_WORDS_TIMEOUT),
-            // The end of the stream cannot be sent. With HTTP/2, other responses may still be under way.
-            (Some(_), Some(stopped_at)) if has_stream && !self.is_http2 => Some(stopped_at + LAST_WORDS_TIMEOUT),
+            // The end of the stream cannot be sent.
+            (Some(_), Some(stopped_at)) if has_only_streams && !self.is_http2 => Some(stopped_at + LAST_WORDS_TIMEOUT),
+            // The socket does not show that a client leaves one stream unread. The rest of another response may still be
+            // on its way, so the time counts from the last progress.
+            (_, Some(stopped_at)) if has_only_streams && self.is_http2 => {
+                Some(self.since.max(stopped_at + LAST_WORDS_TIMEOUT) + LAST_REQUEST_TIMEOUT)
+            }
             (Some(stalled_since), _) => Some(stalled_since + WRITE_TIMEOUT),
             _ if self.open > 0 || is_upgraded => None,
             _ if self.head_bytes > 0 => Some(self.since + HEAD_TIMEOUT),
@@ -184,6 +192,8 @@ impl OpenRequest {
     pub(super) fn new(shared: Shared) -> Self {
         let mut activity = shared.lock();
         (activity.open, activity.head_bytes) = (activity.open + 1, 0);
+        // With HTTP/1.1, a client sends its next request after it has read the stream.
+        activity.has_streamed &= activity.is_http2;
         drop(activity);
         Self { shared, stream_place: None }
     }
@@ -194,6 +204,7 @@ impl OpenRequest {
         let new_place = || places.clone().try_acquire_owned().ok().map(Arc::new);
         let Some(place) = activity.stream_place.upgrade().or_else(new_place) else { return false };
         activity.stream_place = Arc::downgrade(&place);
+        activity.has_streamed = true;
         self.stream_place = Some(place);
         true
     }

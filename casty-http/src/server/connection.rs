@@ -168,7 +168,9 @@ fn last_response(problem: Problem) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use axum::body::Body;
     use axum::response::{IntoResponse, Response};
+    use futures_util::stream;
     use http_body_util::BodyExt;
     use hyper::client::conn::http2::SendRequest;
     use hyper_util::rt::TokioExecutor;
@@ -184,7 +186,7 @@ mod tests {
     const GET: &str = "GET / HTTP/1.1\r\n\r\n";
 
     /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, the body of a PUT is ignored,
-    /// that of a PATCH is read without a limit, a DELETE gets 200 kB, and a GET gets 4 KiB.
+    /// that of a PATCH is read without a limit, a DELETE gets 200 kB, `/events` has no end, and another GET gets 4 KiB.
     fn connect(stop: &CancellationToken) -> DuplexStream {
         let handler: Handler = Arc::new(|request| {
             let (head, body) = request.into_parts();
@@ -194,6 +196,10 @@ mod tests {
                     http::Method::PUT => sleep(Duration::from_millis(1)).map(|()| Response::default()).await,
                     http::Method::PATCH => format!("{:?}", body.0.collect().await.map(drop)).into_response(),
                     http::Method::DELETE => "x".repeat(200_000).into_response(),
+                    _ if head.uri.path() == "/events" => {
+                        let events = stream::repeat(Ok::<_, Infallible>("x".repeat(4_096)));
+                        ([("content-type", "text/event-stream")], Body::from_stream(events)).into_response()
+                    }
                     _ => "x".repeat(4_096).into_response(),
                 }
             }
@@ -245,16 +251,16 @@ mod tests {
     }
 
     /// Connects with HTTP/2. The task ends with the connection.
-    async fn connect_http2() -> (SendRequest<String>, JoinHandle<hyper::Result<()>>) {
+    async fn connect_http2(stop: &CancellationToken) -> (SendRequest<String>, JoinHandle<hyper::Result<()>>) {
         let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
         builder.initial_stream_window_size(32 << 10);
-        let (client, connection) = builder.handshake(TokioIo::new(connect(&CancellationToken::new()))).await.unwrap();
+        let (client, connection) = builder.handshake(TokioIo::new(connect(stop))).await.unwrap();
         (client, tokio::spawn(connection))
     }
 
     #[tokio::test(start_paused = true)]
     async fn http2_closes_an_idle_connection() {
-        let (mut client, connection) = connect_http2().await;
+        let (mut client, connection) = connect_http2(&CancellationToken::new()).await;
         let started = Instant::now();
         let request = http::Request::get("http://localhost/").body(String::new()).unwrap();
         let _response = client.send_request(request).await.unwrap();
@@ -264,7 +270,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn http2_resets_a_response_that_is_not_read_and_keeps_a_slow_one() {
-        let (mut client, _connection) = connect_http2().await;
+        let (mut client, _connection) = connect_http2(&CancellationToken::new()).await;
         let request = || http::Request::delete("http://localhost/").body(String::new()).unwrap();
         let unread = client.send_request(request()).await.unwrap().into_body();
         let mut slow = client.send_request(request()).await.unwrap().into_body();
@@ -276,6 +282,27 @@ mod tests {
         }
         assert_eq!(bytes, 200_000);
         assert!(unread.collect().await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stop_does_not_wait_for_an_unread_stream_but_for_a_response_beside_it() {
+        for has_response in [false, true] {
+            let stop = CancellationToken::new();
+            let (mut client, connection) = connect_http2(&stop).await;
+            let mut send = async |method| {
+                let request = http::Request::builder().method(method).uri("http://localhost/events");
+                client.send_request(request.body(String::new()).unwrap()).await.unwrap()
+            };
+            let _unread = send("GET").await;
+            let response = if has_response { Some(send("DELETE").await) } else { None };
+
+            stop.cancel();
+            if let Some(response) = response {
+                sleep(Duration::from_secs(10)).await;
+                assert_eq!(response.collect().await.unwrap().to_bytes().len(), 200_000);
+            }
+            assert!(timeout(Duration::from_secs(3), connection).await.is_ok(), "the server waits for the stream");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -226,7 +226,7 @@ impl Inner {
         let leading = self.replicas.regions().all().iter().flat_map(|region| region.announced()).collect();
         let unfit = self.programs.prefers_other_leader()
             || self.replicas.cannot_serve()
-            || self.core.readiness().is_stopping()
+            || self.core.readiness().declines_to_lead()
             || self.reconciler.avoids_leading_beside_older();
         let cluster_id = self.core.links().cluster_id();
         Announcement { cluster_id, leading, unfit, clients, ..self.core.router().announcement() }

@@ -20,6 +20,25 @@ impl Node {
         StartMirror::new(self.inner.mirroring.clone(), name.into(), Box::new(sink))
     }
 
+    /// Moves the groups that this node leads to other nodes, ahead of its [`shutdown`](Self::shutdown).
+    ///
+    /// Call it if the program still has long requests to finish, so that a supervisor that loses patience does not kill a
+    /// leader. Calls through this node continue to work. It keeps the groups that have no successor, and other nodes give
+    /// it none until it restarts. `casty_http::run` calls this for you.
+    pub fn hand_over(&self) -> BoxFuture<'_, ()> {
+        async move {
+            if self.inner.core.readiness().stops() {
+                return;
+            }
+            // If all nodes stop together, there may be no majority for a later point.
+            self.inner.archiving.before_stop().await;
+            self.inner.core.readiness().begin_to_hand_over();
+            self.inner.announce(None);
+            self.inner.hand_over.hand_over_all(&self.inner.core.host().groups()).await;
+        }
+        .boxed()
+    }
+
     /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. Their bytes
     /// stay in the files until [`Monitor::compact`] rewrites these. Calls continue meanwhile. An [archive](crate::archive) first gets a
     /// point with these entries. If that fails, it gets a gap.

@@ -18,6 +18,7 @@ pub(crate) struct Readiness {
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
+    is_handing_over: AtomicBool,
     is_stopping: CancellationToken,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.
     ended: watch::Sender<Option<NotReady>>,
@@ -57,6 +58,16 @@ impl Readiness {
     /// Records whether the node asks to leave. Returns whether it did before.
     pub(crate) fn set_leaving(&self, is_leaving: bool) -> bool {
         self.is_leaving.swap(is_leaving, Ordering::AcqRel)
+    }
+
+    /// Records that the node gives up its leaderships ahead of its stop.
+    pub(crate) fn begin_to_hand_over(&self) {
+        self.is_handing_over.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the node takes no leaderships, because it stops now or soon.
+    pub(crate) fn declines_to_lead(&self) -> bool {
+        self.is_stopping() || self.is_handing_over.load(Ordering::Acquire)
     }
 
     /// Records that the node begins to shut down. It then takes no leaderships.

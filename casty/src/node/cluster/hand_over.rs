@@ -80,7 +80,7 @@ impl HandOver {
         }
     }
 
-    async fn hand_over_all(&self, groups: &[Arc<Group>]) {
+    pub(crate) async fn hand_over_all(&self, groups: &[Arc<Group>]) {
         let max = self.replicas.transfer_max() + SUCCESSION_MAX;
         let moves = groups
             .iter()

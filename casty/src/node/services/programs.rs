@@ -34,7 +34,7 @@ impl ProgramExchange {
         let links = self.core.links();
         let holds_replicas = links.cluster().is_some_and(|cluster| cluster.me().role == Role::Replica);
         let mut announced = self.announced.lock();
-        let serves = holds_replicas && !self.replicas.cannot_serve() && !self.core.readiness().is_stopping();
+        let serves = holds_replicas && !self.replicas.cannot_serve() && !self.core.readiness().declines_to_lead();
         let program = AnnouncedProgram { outline: self.entity_types.outline(), serves };
         if announced.as_ref() != Some(&program) {
             self.entity_types.programs().set_own(program.outline.clone());
