@@ -15,6 +15,12 @@ pub(crate) fn limit() -> Option<usize> {
     None
 }
 
+/// Returns how many files a server may use by default. A program usually has two servers, and its node needs the other
+/// half for its links and its data.
+pub(crate) fn share_of_server() -> usize {
+    limit().map_or(usize::MAX, |files| files / 4)
+}
+
 /// Raises the soft limit. The usual 1,024 only protect programs that call `select`.
 pub(crate) fn raise_limit() {
     #[cfg(unix)]

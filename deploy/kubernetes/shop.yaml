@@ -136,6 +136,8 @@ spec:
             - { name: CASTY_MEMORY_BUDGET, value: 128MiB }
             - { name: CASTY_SECRET_FILE, value: /etc/shop/secret }
             - { name: CASTY_HTTP_API, value: "0.0.0.0:8080" }
+            # The buffers of connections count against that limit of memory too.
+            - { name: CASTY_HTTP_CONNECTIONS_MAX, value: "2048" }
             - { name: CASTY_HTTP_ADMIN, value: "0.0.0.0:9001" }
             - { name: CASTY_HTTP_TOKENS_FILE, value: /etc/shop/tokens }
             # Requests still arrive until all proxies know that the pod ends.

@@ -23,11 +23,11 @@ use super::key::IDEMPOTENCY_KEY;
 use super::places::{Place, Places};
 use super::route::Answer;
 use crate::problem::{Kind, Limit, Problem};
-use crate::server::Stopping;
+use crate::server::{ConnectionLimit, Stopping};
 
 pub(crate) const EVENT_STREAM: &str = "text/event-stream";
 
-/// The most open streams of an `Api`, by default.
+/// The most open streams of an `Api`, by default, unless its server has room for more.
 pub(super) const EVENT_STREAMS_MAX: usize = 256;
 
 /// How often a stream checks its caller again, and sends a comment so that proxies keep it open.
@@ -37,12 +37,26 @@ const COMMENT_PERIOD: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub(super) struct Streams {
     places: Arc<Places>,
+    limit: usize,
+    /// Whether the program has set the limit.
+    is_fixed: bool,
     pub(super) closed: CancellationToken,
 }
 
 impl Streams {
-    pub(super) fn new(limit: usize, closed: CancellationToken) -> Self {
-        Self { places: Places::new(limit), closed }
+    pub(super) fn new(limit: Option<usize>, closed: CancellationToken) -> Self {
+        // Each stream may take a connection, and other callers need the rest of these.
+        let default = crate::open_files::limit().map_or(EVENT_STREAMS_MAX, |files| EVENT_STREAMS_MAX.min(files / 8));
+        Self { places: Arc::default(), limit: limit.unwrap_or(default), is_fixed: limit.is_some(), closed }
+    }
+
+    /// Returns the most streams on the server of this call.
+    pub(super) fn limit(&self, call: &Call) -> usize {
+        match call.extensions().get() {
+            // This is below the server's own limit for streams, which does not share its places among callers.
+            Some(ConnectionLimit(connections)) if !self.is_fixed => self.limit.max(connections / 4 * 3),
+            _ => self.limit,
+        }
     }
 
     /// Takes the place of a stream. The token is cancelled when the stream has to end.
@@ -62,8 +76,9 @@ impl Streams {
         if call.0.head.method == Method::HEAD {
             return Ok(response(Body::from_stream(stream::empty::<Result<Bytes, Infallible>>())));
         }
-        let refusal = || Problem::at_limit("open the stream", Limit::Streams(self.places.limit));
-        let (place, closed) = self.take_place(caller, usize::MAX).ok_or_else(refusal)?;
+        let limit = self.limit(&call);
+        let refusal = || Problem::at_limit("open the stream", Limit::Streams(limit));
+        let (place, closed) = self.take_place(caller, limit).ok_or_else(refusal)?;
 
         let ended = ended(closed.clone(), call.extensions().get().cloned());
         let next_comment = Box::pin(sleep(COMMENT_PERIOD));

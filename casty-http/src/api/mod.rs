@@ -52,8 +52,8 @@ pub use self::auth::{Auth, Call, Denied};
 pub use self::callers::Callers;
 use self::cors::Origins;
 pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
+use self::events::Streams;
 pub(crate) use self::events::{EVENT_STREAM, Refusal};
-use self::events::{EVENT_STREAMS_MAX, Streams};
 use self::fault::Fault;
 pub use self::fault::RouteError;
 pub use self::flows::JsonOutcome;
@@ -99,9 +99,7 @@ struct Config {
 impl Api {
     /// Creates a service without routes.
     pub fn new(auth: Auth) -> Self {
-        // Each stream may take a connection, and other callers need the rest of these.
-        let share = crate::open_files::limit().map_or(usize::MAX, |files| files / 8);
-        let streams = Streams::new(EVENT_STREAMS_MAX.min(share), CancellationToken::new());
+        let streams = Streams::new(None, CancellationToken::new());
         let (title, version) = ("Entities".to_owned(), "1".to_owned());
         Self(Arc::new(Config {
             auth,
@@ -215,13 +213,16 @@ impl Api {
         self
     }
 
-    /// Sets the most open streams, with the requests that wait for a run. Default: 256, or an eighth of the limit of open files if that is less. With HTTP/1.1, each also takes one
-    /// of the server's connections.
+    /// Sets the most open streams, with the requests that wait for a run. With HTTP/1.1, each also takes one of the
+    /// server's connections.
+    ///
+    /// Default: three quarters of the [connections](crate::Server::connections_max) of its `Server`, so usually 12,288.
+    /// The lowest default, and that on other servers, is 256, or an eighth of the limit of open files if that is less.
     ///
     /// At the limit, a new stream ends the newest one of a caller who has at least two more. Otherwise it is refused.
     #[must_use]
     pub fn streams_max(mut self, streams: usize) -> Self {
-        self.change().streams = Streams::new(streams, self.0.streams.closed.clone());
+        self.change().streams = Streams::new(Some(streams), self.0.streams.closed.clone());
         self
     }
 

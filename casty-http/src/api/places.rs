@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::meters;
 
+#[derive(Default)]
 pub(super) struct Places {
-    pub(super) limit: usize,
     taken: Mutex<Taken>,
 }
 
@@ -29,15 +29,11 @@ pub(super) struct Place {
 }
 
 impl Places {
-    pub(super) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, taken: Mutex::default() })
-    }
-
-    /// Takes a place, unless the caller has its share. `end` is cancelled if another caller gets the place. With a `limit` below
-    /// that of all places, there is none free beyond it.
+    /// Takes a place, unless the caller has its share. `end` is cancelled if another caller gets the place. No place is
+    /// free beyond `limit`.
     pub(super) fn take(self: &Arc<Self>, caller: Arc<str>, end: CancellationToken, limit: usize) -> Option<Place> {
         let mut taken = self.taken.lock();
-        if taken.count < self.limit.min(limit) {
+        if taken.count < limit {
             taken.count += 1;
         } else {
             let own = taken.by_caller.get(&caller).map_or(0, BTreeMap::len);

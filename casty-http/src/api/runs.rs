@@ -132,6 +132,7 @@ impl RunCall<'_> {
         };
         // Each wait may take a connection, and the other callers need the rest of these.
         let limit = self.call.extensions().get().map_or(usize::MAX, |ConnectionLimit(limit)| limit / 2);
+        let limit = limit.min(self.streams.limit(self.call));
         let Some((_place, displaced)) = self.streams.take_place(self.caller.clone(), limit) else {
             return self.respond_early(run);
         };

@@ -36,6 +36,9 @@ use crate::{Admin, Api, Body, FileError, RouteError, Server, meters, open_files,
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
 const WRONG_SETTINGS: u8 = 78;
 
+/// The most connections of operators and probes.
+const ADMIN_CONNECTIONS_MAX: usize = 1_024;
+
 /// How long a node that stops lets its requests finish before it hands its groups over. Ordinary ones end by then.
 const HANDOVER_DELAY: Duration = Duration::from_millis(100);
 
@@ -300,6 +303,7 @@ impl Process {
     }
 
     fn open_admin(&mut self, server: Server) -> Result<(), BoxError> {
+        let server = server.connections_max(open_files::share_of_server().min(ADMIN_CONNECTIONS_MAX));
         let (admin, address) = (self.app.admin.clone(), server.local_addr());
         tracing::info!(%address, "listening for operators");
         if self.http.tokens_file.is_none() && std::io::stderr().is_terminal() {

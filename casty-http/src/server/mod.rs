@@ -21,7 +21,8 @@ use casty::monitor::Monitor;
 use casty::text::label;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select};
-use http::{Request, Response};
+use http::{Method, Request, Response};
+use socket2::SockRef;
 use tokio::net::TcpListener;
 use tower_service::Service;
 
@@ -34,7 +35,10 @@ use crate::open_files;
 use crate::watched::{FileError, Watched};
 
 /// The most connections of a server, by default.
-const HTTP_CONNECTIONS_MAX: usize = 1_024;
+const HTTP_CONNECTIONS_MAX: usize = 16_384;
+
+/// The most connections that wait to be accepted. When a node stops, all its browsers reconnect to the others at once.
+const HTTP_BACKLOG_MAX: i32 = 4_096;
 
 /// Serves HTTP/1.1, HTTP/2 and WebSockets, with limits on connections, headers and the time that a client may take.
 ///
@@ -54,7 +58,7 @@ pub struct Server {
     connections_max: Option<usize>,
 }
 
-/// The most connections of the server, as an extension of each request that may wait for a run.
+/// The most connections of the server, as an extension of each request that may open a stream or wait for a run.
 #[derive(Clone, Copy)]
 pub(crate) struct ConnectionLimit(pub(crate) usize);
 
@@ -80,6 +84,8 @@ impl Server {
         async move {
             let bound = TcpListener::bind(&address).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
             let (address, listener) = bound.map_err(|cause| BindError { address, cause })?;
+            // A system that cannot change the backlog keeps the first one.
+            _ = SockRef::from(&listener).listen(HTTP_BACKLOG_MAX);
             Ok(Self { listener, address, tls: None, monitor: None, connections_max: None })
         }
         .boxed()
@@ -101,7 +107,7 @@ impl Server {
         Self { monitor: Some(monitor), ..self }
     }
 
-    /// Sets the most open connections. Default: 1,024, or a quarter of the process's limit of open files if that is less.
+    /// Sets the most open connections. Default: 16,384, or a quarter of the process's limit of open files if that is less.
     ///
     /// At the limit, a new connection replaces the one that has been idle for longest. If none has been idle for a second, the new client
     /// gets 503. `/livez` and `/readyz` are answered nevertheless. Streams of events and WebSockets get at most seven eighths of the connections.
@@ -153,16 +159,20 @@ impl Server {
         if tls.is_none() && !address.ip().to_canonical().is_loopback() {
             tracing::warn!(%address, "serving HTTP without TLS; set a certificate, unless a proxy encrypts the traffic");
         }
-        let connections_max = connections_max.unwrap_or_else(|| {
-            // A program usually has two servers, and its node needs the other half for its links and its files.
-            let share = open_files::limit().map_or(usize::MAX, |files| files / 4);
-            if share < HTTP_CONNECTIONS_MAX {
-                tracing::info!(%address, connections = share, "the limit of open files allows only few HTTP connections");
+        let share = open_files::share_of_server();
+        match connections_max {
+            None if share < HTTP_CONNECTIONS_MAX => {
+                tracing::info!(%address, connections = share, "the limit of open files lowers the limit of HTTP connections");
             }
-            share.min(HTTP_CONNECTIONS_MAX)
-        });
+            Some(connections) if open_files::limit().is_some_and(|files| connections >= files) => {
+                tracing::warn!(%address, connections, "HTTP connections can use up the open files that the node needs; raise the limit of open files");
+            }
+            _ => {}
+        }
+        let connections_max = connections_max.unwrap_or(share.min(HTTP_CONNECTIONS_MAX));
+
         let handler: Handler = Arc::new(move |mut request| {
-            if request.headers().contains_key(PREFER) {
+            if request.method() == Method::GET || request.headers().contains_key(PREFER) {
                 request.extensions_mut().insert(ConnectionLimit(connections_max));
             }
             handler(request)

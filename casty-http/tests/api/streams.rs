@@ -8,10 +8,12 @@ use casty::cluster::Node;
 use casty_http::{Api, Auth, Call, Denied};
 use futures_util::future::try_join_all;
 use http_body_util::BodyExt;
+use tokio::net::TcpStream;
 use tower_service::Service;
 
 use crate::bank::{self, Account, Served, routes};
 use crate::client::{Connection, call, eventually, in_time, request};
+use crate::http2;
 
 async fn subscribe(bank: &Served, path: &str) -> Connection {
     let mut stream = Connection::open(bank.address).await;
@@ -50,6 +52,23 @@ async fn streams_beyond_the_limit_are_refused_until_one_closes() {
     bank.get("/account/ann/balance").await.ok();
     drop(first);
     eventually(async || (bank.get("/account/ann/balances").await.status == 200).then_some(())).await;
+}
+
+#[tokio::test]
+async fn the_default_limit_of_streams_follows_that_of_connections() {
+    let (_node, accounts) = bank::start(bank::config()).await;
+    let router = axum::Router::new().fallback_service(Api::new(Auth::none()).add(routes(&accounts)));
+    let bank = Served::new(bank::bind().await.connections_max(400), router);
+    let mut streams = Vec::new();
+    for _ in 0..2 {
+        let socket = TcpStream::connect(bank.address).await.unwrap();
+        socket.set_nodelay(true).unwrap();
+        let mut client = http2::client(socket).await;
+        for _ in 0..150 {
+            streams.push(http2::send(&mut client, "GET", "/account/ann/balances", "").await);
+        }
+    }
+    assert_eq!(bank.get("/account/ann/balances").await.problem(), "503 unavailable no");
 }
 
 #[tokio::test]
