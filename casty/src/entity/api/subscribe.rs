@@ -38,6 +38,10 @@ const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
 /// How often a feed renews its note. That also makes up for a lost notification.
 const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
 
+/// The renewals of a process start at multiples of this time, so that many share their frames and their check of the
+/// leadership.
+const RENEWAL_STEP: Duration = Duration::from_millis(100);
+
 /// How often a feed reads after an error, or if the region makes no note.
 pub(super) const POLL_PERIOD: Duration = Duration::from_secs(1);
 
@@ -121,6 +125,7 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 pub(in crate::entity) struct Feeds {
     registry: Mutex<Registry>,
     pub(super) followed: FollowedEntities,
+    created: Instant,
 }
 
 /// The entity type, the id and the question of a feed.
@@ -168,7 +173,14 @@ impl Feeds {
         Self {
             registry: Mutex::new(Registry { numbered, ..Registry::default() }),
             followed: FollowedEntities::default(),
+            created: Instant::now(),
         }
+    }
+
+    /// Returns the start of the current [step](RENEWAL_STEP).
+    fn step_start(&self) -> Instant {
+        let now = Instant::now();
+        now - Duration::from_nanos(((now - self.created).as_nanos() % RENEWAL_STEP.as_nanos()) as u64)
     }
 
     pub(in crate::entity) fn wake(&self, feed: u64) {
@@ -320,8 +332,8 @@ impl Feed {
                 };
                 // After an error, the region may make the note after the read. Then that note must not count.
                 noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
-                let renewal = router.env().idle_period(RENEWAL_PERIOD);
-                look_at = Instant::now() + if is_unchanged.is_ok() { renewal } else { POLL_PERIOD };
+                let renewal = router.feeds.step_start() + router.env().idle_period(RENEWAL_PERIOD);
+                look_at = if is_unchanged.is_ok() { renewal } else { Instant::now() + POLL_PERIOD };
                 is_unchanged
             };
             let mut round = None;
