@@ -116,8 +116,8 @@ impl Activity {
             (_, Some(stopped_at)) if is_upgraded => Some(stopped_at + LAST_WORDS_TIMEOUT),
             // The end of the stream cannot be sent.
             (Some(_), Some(stopped_at)) if has_only_streams && !self.is_http2 => Some(stopped_at + LAST_WORDS_TIMEOUT),
-            // The socket does not show that a client leaves one stream unread. The rest of another response may still be
-            // on its way, so the time counts from the last progress.
+            // The socket does not show that a client leaves one stream unread. The rest of another response may still
+            // be on its way, so the time counts from the last progress.
             (_, Some(stopped_at)) if has_only_streams && self.is_http2 => {
                 Some(self.since.max(stopped_at + LAST_WORDS_TIMEOUT) + LAST_REQUEST_TIMEOUT)
             }

@@ -107,7 +107,8 @@ impl Server {
         Self { monitor: Some(monitor), ..self }
     }
 
-    /// Sets the most open connections. Default: 16,384, or a quarter of the process's limit of open files if that is less.
+    /// Sets the most open connections. Default: 16,384, or a quarter of the process's limit of open files if that is
+    /// less.
     ///
     /// At the limit, a new connection replaces the one that has been idle for longest. If none has been idle for a second, the new client
     /// gets 503. `/livez` and `/readyz` are answered nevertheless. Streams of events and WebSockets get at most seven eighths of the connections.

@@ -22,9 +22,9 @@ impl Node {
 
     /// Moves the groups that this node leads to other nodes, ahead of its [`shutdown`](Self::shutdown).
     ///
-    /// Call it if the program still has long requests to finish, so that a supervisor that loses patience does not kill a
-    /// leader. Calls through this node continue to work. It keeps the groups that have no successor, and other nodes give
-    /// it none until it restarts. `casty_http::run` calls this for you.
+    /// Call it if the program still has long requests to finish, so that a supervisor that loses patience does not kill
+    /// a leader. Calls through this node continue to work. It keeps the groups that have no successor, and other nodes
+    /// give it none until it restarts. `casty_http::run` calls this for you.
     pub fn hand_over(&self) -> BoxFuture<'_, ()> {
         async move {
             if self.inner.core.readiness().stops() {

@@ -93,17 +93,17 @@ impl<A: Registered> Entities<A> {
     /// ```
     ///
     /// Each pushed entry arrives once and in order, also through failovers, and if you continue from its cursor on
-    /// another node. Edits, removals and inserts behind the cursor are not delivered, and an entry that was removed from
-    /// the middle is skipped without a gap. With [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader), a failover
-    /// can lose delivered entries, and a follower then misses those that reuse their keys.
+    /// another node. Edits, removals and inserts behind the cursor are not delivered, and an entry that was removed
+    /// from the middle is skipped without a gap. With [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader), a
+    /// failover can lose delivered entries, and a follower then misses those that reuse their keys.
     ///
     /// A stream that is not polled holds one page, and delays nobody. Streams of one process that wait with the same
     /// message share one read. The stream ends when its node or client stops.
     ///
     /// # Errors
     ///
-    /// A failed read is an item, unless it repeats the previous error. The stream keeps its position and retries: after a
-    /// second, or after an `Err` of the handler when the entity changes.
+    /// A failed read is an item, unless it repeats the previous error. The stream keeps its position and retries: after
+    /// a second, or after an `Err` of the handler when the entity changes.
     pub fn follow<M: WireMessage, V>(
         &self,
         id: impl Into<EntityId>,

@@ -1,7 +1,8 @@
 //! The reads that the followers of one entity share within a process.
 //!
 //! One task subscribes to the changes of the entity. After each change, it sends each distinct message of the waiting
-//! followers once. Followers with different cursors thereby reach the same end of the map, and share a read from then on.
+//! followers once. Followers with different cursors thereby reach the same end of the map, and share a read from then
+//! on.
 //!
 //! A follower only joins a read that has not been sent yet, so its pages never go back in time.
 
