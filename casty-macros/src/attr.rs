@@ -12,6 +12,7 @@ pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 
 /// The names of arguments of `#[actor]` and of its handlers.
 pub(crate) const UNDO_ON_ERR: &str = "undo_on_err";
+pub(crate) const TRANSIENT: &str = "transient";
 pub(crate) const RETRY_ON_ERR: &str = "retry_on_err";
 
 /// The names of the arguments of a flow's `#[message]`. The first one is also an attribute.
@@ -77,10 +78,15 @@ impl Args {
                     None => Ok(()),
                 };
             }
+            if meta.path.is_ident(TRANSIENT) {
+                let message =
+                    "`transient` marks one method: write `#[message(transient)]` or `#[handler(transient)]` above it";
+                return Err(meta.error(message));
+            }
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)` and `flow` of a method, `then = path` of a flow, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)`, `transient` and `flow` of a method, `then = path` of a flow, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;

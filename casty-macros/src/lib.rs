@@ -132,6 +132,10 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// places, such a handler is undone and tried again later, as after a panic. A caller who asks still gets the `Err`. Both also work
 /// for an alias of `Result`.
 ///
+/// `#[message(transient)]` or `#[handler(transient)]` marks a `&mut self` handler of an entity that changes only fields
+/// that are not persistent, such as who is typing. It costs no commit, and subscribers still see its changes. It may run
+/// twice. If it changes stored state, sends or posts, its caller gets `AskError::Invalid`. See `casty::guide::entities`.
+///
 /// `#[message(flow)]` marks an `async fn` of an entity that continues after any crash. It takes `flow: &mut Flow<'_, Self>` instead of
 /// `self`. If it returns a `Result`, `then = Self::method` names the method that gets it. `casty::guide::flows` has examples.
 ///

@@ -18,3 +18,4 @@ mod server;
 mod sockets;
 mod standards;
 mod streams;
+mod transient;

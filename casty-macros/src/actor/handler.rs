@@ -48,6 +48,8 @@ pub(crate) struct Handler {
     pub(crate) retries_on_err: bool,
     /// Whether the method takes `&self`.
     pub(crate) is_read: bool,
+    /// Whether it may change only fields that are not persistent.
+    pub(crate) is_transient: bool,
     /// Whether it is an `async fn`.
     pub(crate) is_async: bool,
     /// The arguments after `self`, in order.
@@ -148,6 +150,7 @@ impl Handler {
             undo_on_err: None,
             retries_on_err: false,
             is_read,
+            is_transient: false,
             is_async: sig.asyncness.is_some(),
             args,
             vis: method.vis.clone(),
@@ -186,6 +189,21 @@ impl Handler {
         let casty = Casty;
         let method = syn::parse_quote!(fn __casty_end_run(&mut self, _: #casty::EndRun) {});
         Ok(Self { ends_runs: true, ..Self::parse(&method, None, actor)? })
+    }
+
+    /// Applies the argument `transient`, which stands at `at`. Returns an error if it cannot have an effect.
+    pub(crate) fn make_transient(&mut self, at: Span, is_local: bool) -> syn::Result<()> {
+        let why = if self.flow.is_some() {
+            "a flow stores each of its steps"
+        } else if self.is_read {
+            "a handler that takes `&self` never needs a commit"
+        } else if is_local {
+            "a local actor is not an entity, so it has no commits"
+        } else {
+            self.is_transient = true;
+            return Ok(());
+        };
+        Err(syn::Error::new(at, format!("{why}: remove `transient`")))
     }
 
     /// Returns the flow, if the method is a `#[flow]`.

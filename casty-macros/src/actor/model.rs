@@ -58,6 +58,7 @@ impl Model {
             let rules = Rules::take(method, errors);
             let undo_on_err = attr::take_flag_of_method(&mut method.attrs, attr::UNDO_ON_ERR);
             let retry_on_err = attr::take_flag_of_method(&mut method.attrs, attr::RETRY_ON_ERR);
+            let transient = attr::take_flag_of_method(&mut method.attrs, attr::TRANSIENT);
             let is_flow = attr::take_flag_of_method(&mut method.attrs, attr::FLOW);
             let is_flow = is_flow.or(rules.as_ref().map(|_| method.sig.ident.span()));
             let then = is_flow.and_then(|_| attr::take_value_of_method(&mut method.attrs, attr::THEN));
@@ -90,6 +91,9 @@ impl Model {
                         stub::excuse_arguments(method, mistake);
                     }
                     let mut handler = errors.take(parsed);
+                    if let (Some(handler), Some(at)) = (&mut handler, transient) {
+                        errors.take(handler.make_transient(at, is_local));
+                    }
                     match &mut handler {
                         Some(handler) if handler.flow.is_some() => {
                             if let Some(at) = undo_on_err.or(retry_on_err) {
@@ -186,7 +190,7 @@ fn take_role(method: &mut ImplItemFn, hook: Option<HookKind>, errors: &mut Error
         (Some(attr), None, None) => attr.meta.require_path_only().err().map(|error| {
             syn::Error::new(
                 error.span(),
-                "`#[handler]` takes no arguments but `undo_on_err` and `retry_on_err`: the message is the method's argument",
+                "`#[handler]` takes no arguments but `transient`, `undo_on_err` and `retry_on_err`: the message is the method's argument",
             )
         }),
         (None, _, _) => None,

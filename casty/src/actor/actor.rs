@@ -32,6 +32,9 @@ pub trait Actor: Sized + Send + 'static {
     /// The handlers that are flows.
     #[doc(hidden)]
     const __FLOWS: &'static [FlowOf] = &[];
+    /// Returns whether the handler of a message is transient. It is `None` if the actor has no such handler.
+    #[doc(hidden)]
+    const __IS_TRANSIENT: Option<fn(&Self::Msg) -> bool> = None;
 
     /// Runs the handler of `msg` if the handler is a plain `fn`, and sends the reply through the message's port. Returns the
     /// message if its handler is `async`.

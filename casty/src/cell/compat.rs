@@ -181,7 +181,7 @@ impl Host for JournalHost {
         let (request, what, held) = match report {
             Report::Handled(Handled { cause, write, reply, sends, .. }) => (cause.request(), what(write, reply), sends),
             Report::Postponed(request) => return self.0.postpone(request),
-            Report::Restarted => return,
+            Report::Changed | Report::Restarted => return,
             Report::Gone => (None, What::Gone, Vec::new()),
             Report::Stays => (None, What::Stays, Vec::new()),
         };

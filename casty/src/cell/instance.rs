@@ -44,6 +44,7 @@ pub(super) struct Next<'a> {
     pub(super) cause: Cause,
     pub(super) lineage: Lineage,
     pub(super) access: Access,
+    pub(super) is_transient: bool,
     /// The name of the message.
     pub(super) message: &'static str,
     pub(super) handler: BoxFuture<'a, ()>,
@@ -105,6 +106,7 @@ pub(super) trait AnyInstance: Send {
     /// Returns whether a timer or a future of the actor is running.
     fn is_busy(&mut self) -> bool;
     fn has_on_stop(&self) -> bool;
+    fn has_transient_handlers(&self) -> bool;
     /// Returns whether the actor has asked to be stopped.
     fn stop_requested(&self) -> bool;
 }
@@ -159,8 +161,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
             },
         };
         let (access, message) = (A::access(&msg), A::message_name(&msg));
+        let is_transient = A::__IS_TRANSIENT.is_some_and(|is_transient| is_transient(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
-        Some(Next { cause, lineage, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
+        let handler = handle(&mut self.actor, msg, &mut self.ctx).boxed();
+        Some(Next { cause, lineage, access, is_transient, message, handler })
     }
 
     fn may_have_next(&self) -> bool {
@@ -262,6 +266,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn has_on_stop(&self) -> bool {
         A::HAS_STOP
+    }
+
+    fn has_transient_handlers(&self) -> bool {
+        A::__IS_TRANSIENT.is_some()
     }
 
     fn stop_requested(&self) -> bool {

@@ -179,6 +179,8 @@ pub(crate) enum Report {
     Handled(Handled),
     /// There is no room for the reply. The handler has to run later, again if it has already run.
     Postponed(RequestId),
+    /// A transient handler may have changed fields that are not persistent. Its own report follows.
+    Changed,
     /// The actor was replaced by a new one with the same persistent fields.
     Restarted,
     /// The cell has ended, and takes no more messages.

@@ -6,6 +6,7 @@
 //! The region puts a request into the [`inbox`]. The [`task`] takes it, lets the [ledger](crate::ledger) judge its guard, and runs the
 //! handler of the [`instance`]. The [`recorder`] turns the changes into a record, which the task [reports](interface) to the region.
 
+mod access;
 mod compat;
 mod deep;
 mod entity_type;
@@ -21,6 +22,7 @@ mod progress;
 mod recorder;
 mod replacement;
 mod scope;
+mod states;
 mod task;
 mod threads;
 

@@ -1,5 +1,6 @@
 //! Turns the changes of an actor into records, and brings the actor back to its last record.
 
+use std::num::NonZeroU64;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use super::instance::AnyInstance;
 use super::replacement::{self, Before};
 use super::{Host, Reply, Write};
 use crate::actor::Failure;
-use crate::base::{BoxError, EntityId, line, stable_hash_parts};
+use crate::base::{BoxError, EntityId, line, stable_hash, stable_hash_parts};
 use crate::codec::fields::{DELETE, version_of};
 use crate::ledger::{
     Amendment, Data, EFFECT_BYTES_MAX, Fate, Operation, Payload, RecordFacts, Refusal, Replacement, Space, Stamp,
@@ -32,6 +33,9 @@ pub(super) struct Records {
     stored: Stored,
     /// Most entities have no maps and indexes.
     data: Option<Box<Data>>,
+    /// The fingerprint of a restored actor whose fields encode differently from the last record, although no handler
+    /// has changed them. For example, a restored `HashMap` has another order.
+    restored_as: Option<NonZeroU64>,
 }
 
 /// The row of an entity in the table, after its last record.
@@ -120,7 +124,7 @@ impl Records {
         if let Some(kept) = kept {
             state.keep(kept);
         }
-        let records = Self { version, state, stored, data };
+        let records = Self { version, state, stored, data, restored_as: None };
         instance.existence().has_state = records.has_state();
         records.watch(instance);
         Ok(records)
@@ -361,6 +365,7 @@ impl Recorder<'_> {
         let record = RecordFacts { version: records.version, exists: exists || has_state, changes_state };
         let operations = self.instance.ledger().take(record, records.data.as_deref_mut());
         if changes_state || operations.iter().any(|it| matches!(it.row(), Some((Space::Entries, ..)))) {
+            records.restored_as = None;
             self.host.changed();
         }
         Write { version: record.version, change, operations }
@@ -377,9 +382,11 @@ impl Recorder<'_> {
         // Without a stored state, the values are those of `new`.
         let (Some(snapshot), events) = state.snapshot_and_events()? else { return Ok(false) };
         let _inside = self.shared.env.enter();
-        let _maps = data.as_deref().map(Data::restoring);
+        let maps = data.as_deref().map(Data::restoring);
         self.shared.deep.watch(|| instance.restore(&snapshot, events))?;
         self.records.watch(instance);
+        drop(maps);
+        self.note_restored();
         Ok(true)
     }
 
@@ -390,7 +397,34 @@ impl Recorder<'_> {
         self.instance.restart(snapshot.as_ref(), events)?;
         drop(maps);
         self.records.watch(self.instance);
+        self.note_restored();
         Ok(())
+    }
+
+    /// Remembers the restored fields, so that no transient handler is blamed for their difference from the last record.
+    fn note_restored(&mut self) {
+        self.records.restored_as = None;
+        if self.instance.has_transient_handlers() && self.has_changed_state() {
+            self.records.restored_as = self.fingerprint();
+        }
+    }
+
+    /// Returns whether the last handler has changed a persistent field or emitted an event. Discards its events.
+    pub(super) fn has_changed_state(&mut self) -> bool {
+        let events = with_emitted(self.instance, |emitted, instance| emitted.take(|saver| instance.save(saver)));
+        let Ok(events) = events else { return true };
+        let Records { state, restored_as, .. } = &*self.records;
+        if !state.is_changed(&events, |saver| self.instance.save(saver)) {
+            return false;
+        }
+        restored_as.is_none() || *restored_as != self.fingerprint()
+    }
+
+    /// Returns a hash of the persistent fields, or `None` if they cannot be encoded.
+    fn fingerprint(&self) -> Option<NonZeroU64> {
+        let layout = self.records.state.layout();
+        let fields = self.shared.deep.watch(|| encode_fields(layout, |saver| self.instance.save(saver))).ok()?;
+        Some(NonZeroU64::MIN | stable_hash(&fields))
     }
 
     /// Replaces the actor of a deleted entity by one from `new`.
@@ -422,7 +456,7 @@ impl Recorder<'_> {
         {
             return Ok(None);
         }
-        let Records { version: records, state, stored, data } = &*self.records;
+        let Records { version: records, state, stored, data, .. } = &*self.records;
         let layout = state.layout();
         if replacement.version != layout.version {
             let own = layout.version;

@@ -15,12 +15,14 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument, Span};
 
+use super::access::{check_read, check_transient};
 use super::deep::WithStack;
 use super::inbox::Shared;
 use super::instance::{AnyInstance, Guarded, Next};
 use super::may_block::CellFuture;
 use super::recorder::{Committed, Recorder, Records, Stores, Unrecorded, caught, panicked};
 use super::scope::CellScope;
+use super::states::{Begin, End, Kind, Pace, Phase, Then};
 use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Undelivered, Write, last_sends};
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
@@ -44,11 +46,6 @@ const LONG_HANDLER: Duration = Duration::from_millis(1);
 
 /// The region delivers a waiting repair at once, unless it has no room for it. A singleton then begins without it.
 const REPAIR_ARRIVES_WITHIN: Duration = Duration::from_millis(100);
-
-const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
-
-const OPERATION_IN_READ: &str =
-    "a handler that takes `&self` has changed reminders or has posted; let it take `&mut self`";
 
 /// A running instance of an entity, and its last recorded state.
 pub(super) struct CellTask {
@@ -80,57 +77,6 @@ pub(super) struct CellTask {
     handled: u8,
     /// When a cell that has to finish leaves the rest of its mailbox.
     finish_at: Option<Instant>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Entity,
-    /// It runs without a request, and its state is stored at the start even if nothing changes it.
-    Singleton,
-}
-
-/// How far the actor has come.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// `on_start` has not run, so there is nothing to stop. It runs before the next handler.
-    New,
-    Running,
-}
-
-/// When the first `on_start` of a cell runs.
-#[derive(Clone, Copy)]
-enum Begin {
-    AtOnce,
-    /// The guard of the first request may not hold, or that request is a repair.
-    WithFirstHandler,
-    /// A singleton first takes the repair that waits for it, because its `on_start` may fail until then.
-    AfterRepair,
-}
-
-/// The cause for which the next message has waited. It decides the refusal for a caller that has given up.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Pace {
-    /// No handler has run since the entity was woken. So the message has waited for a thread.
-    Idle,
-    Busy,
-    /// The last handler has taken long. The messages that have arrived meanwhile wait because of this entity.
-    Behind,
-}
-
-/// The next step of the actor after a handler whose effects are reported.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Then {
-    Continue,
-    /// Only a new actor has the values from before the handler.
-    Restart,
-}
-
-/// Why a cell ends without an error.
-enum End {
-    /// The region stopped the cell.
-    Stopped,
-    /// The region asked the cell to end, and the cell has handled its messages.
-    Passivated,
 }
 
 /// Creates an instance from the entity's ledger, the route to the entity and the actor system of the node.
@@ -351,11 +297,14 @@ impl CellTask {
         self.note_commits();
         // No timer may come between the verdict on a guard and its handler.
         let with_timers = self.ticks < TICKS_AHEAD_MAX && self.asker == Asker::Plain;
-        let Some(Next { cause, lineage, access, message, handler }) = self.instance.next(with_timers) else {
+        let Some(Next { cause, lineage, access, is_transient, message, handler }) = self.instance.next(with_timers)
+        else {
             let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
             Box::pin(self.handle_guard(guarded)).await?;
             return Ok(true);
         };
+        // A transient handler is answered like a read, unless a record has to close its guard.
+        let access = if is_transient && self.asker == Asker::Plain { Access::Read } else { access };
         if let Some(gate) = self.host.gate()
             && !gate.try_enter(message)
         {
@@ -402,7 +351,7 @@ impl CellTask {
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
         self.pace = if took.total > waited { Pace::Behind } else { Pace::Busy };
-        let recorded = self.record_handler(cause, access, message, ended);
+        let recorded = self.record_handler(cause, access, is_transient, message, ended);
         if is_tick {
             self.ticks += 1;
             self.last_tick = (self.records.version(), self.sends);
@@ -440,6 +389,7 @@ impl CellTask {
         &mut self,
         cause: Cause,
         access: Access,
+        is_transient: bool,
         message: &'static str,
         ended: std::thread::Result<()>,
     ) -> Result<Then, Unrecorded> {
@@ -463,11 +413,12 @@ impl CellTask {
         if let Err(panic) = ended {
             return Err(Unrecorded::Failed(Failure::from_panic(panic)));
         }
-        if access == Access::Read && self.instance.existence().is_deleted {
-            return Err(Unrecorded::failed(DELETE_IN_READ));
-        }
-        if access == Access::Read && self.ledger().has_own() {
-            return Err(Unrecorded::failed(OPERATION_IN_READ));
+        if is_transient {
+            let sends = self.scope.take();
+            check_transient(self.recorder(), &sends)?;
+            self.host.report(Report::Changed);
+        } else if access == Access::Read {
+            check_read(&mut *self.instance)?;
         }
         let reply = match reply {
             Some(reply) if self.asker == Asker::FlowCall => {

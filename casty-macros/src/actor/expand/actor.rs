@@ -31,6 +31,7 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
     let access = access(model, names);
     let message_name = message_name(model, names);
     let flows = flows(model);
+    let transient = transient(model, names);
     let hooks = model.hooks.iter().map(|of| hook(of, at));
     let create = model.creates.then(|| {
         quote_spanned! {at=>
@@ -59,6 +60,7 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
             type Handle<__T: #casty::Target<Self>> = #handle #handle_generics;
             const NAME: &'static str = #name;
             #flows
+            #transient
             #dispatch
             #access
             #message_name
@@ -309,6 +311,20 @@ fn access(model: &Model, names: &Names<'_>) -> TokenStream {
             }
         }
     }
+}
+
+/// Returns the constant that recognises the messages of transient handlers, if the actor has any.
+fn transient(model: &Model, names: &Names<'_>) -> Option<TokenStream> {
+    let msg = &names.msg;
+    let handlers = model.handlers.iter().filter(|handler| handler.is_transient);
+    let variants: Vec<_> = handlers.map(|handler| &handler.variant).collect();
+    if variants.is_empty() {
+        return None;
+    }
+    Some(quote! {
+        const __IS_TRANSIENT: ::core::option::Option<fn(&Self::Msg) -> ::core::primitive::bool> =
+            ::core::option::Option::Some(|msg| ::core::matches!(msg, #(#msg::#variants(..))|*));
+    })
 }
 
 /// Returns the method that names a message. Dead letters use the same name for a message that was never in a mailbox.

@@ -133,6 +133,12 @@ pub(crate) enum Rule {
          for an undo"
     )]
     DiscardOfRun,
+    #[error(
+        "a transient handler cannot change or delete stored state; remove `transient`, or change only fields that are not persistent"
+    )]
+    TransientChange,
+    #[error("a transient handler cannot send, post, or change reminders or flows; remove `transient`")]
+    TransientEffect,
 }
 
 /// A stored message that the program cannot handle.

@@ -81,6 +81,8 @@ fn candidates(sentence: &str, parts: &Parts<'_>) -> impl Iterator<Item = Refusal
         Rule::OwnerInDatabase,
         Rule::TargetInDatabase { entity_type: parts.names[0].into() },
         Rule::OnlyForNodes,
+        Rule::TransientChange,
+        Rule::TransientEffect,
     ];
     let of_payload = move |what| [Refusal::TooLarge { what, bytes: first, max: second }, Refusal::TooDeep { what }];
     refusals.into_iter().chain(rules.map(Refusal::Invalid)).chain(Payload::ALL.into_iter().flat_map(of_payload))

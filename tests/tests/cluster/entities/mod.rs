@@ -34,6 +34,7 @@ mod sessions;
 mod slow;
 mod slow_stops;
 mod timers;
+mod transient;
 mod undo;
 pub(crate) mod watching;
 mod windows;

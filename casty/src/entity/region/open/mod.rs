@@ -566,6 +566,12 @@ impl OpenRegion {
         }
         match report {
             Report::Restarted => {}
+            Report::Changed => {
+                if let Some((cell, entity_type, id)) = entity.live() {
+                    cell.changed();
+                    self.notes.changed(entity_type, id, &mut ready.answers);
+                }
+            }
             Report::Handled(handled) => self.handled(now, key, handled, charge, ready),
             Report::Postponed(id) => {
                 entity.live().into_iter().for_each(|(cell, ..)| cell.handled(now));
