@@ -209,6 +209,28 @@ fn can_stop_answers_with_its_exit_code() {
 }
 
 #[test]
+fn the_restart_order_begins_with_nodes_that_are_down_and_ends_with_the_leaders() {
+    let group =
+        |(kind, leader)| with(part("cluster", "/groups/0"), [("/kind", json!(kind)), ("/leader", json!(leader))]);
+    let groups =
+        [("entities", "node-1"), ("entities", "node-1"), ("entities", "node-2"), ("meta", "node-3")].map(group);
+    let cluster = with(report(5), [("/groups", json!(groups)), ("/nodes/4/state", json!("unreachable"))]);
+    let mock = Mock::new([ok(cluster)]);
+
+    let ran = mock.run(&["can-stop", "--order"]);
+    assert_eq!((ran.code, &*ran.out), (0, "node-5\nnode-4\nnode-3\nnode-2\nnode-1\n"));
+    let printed: Value = serde_json::from_str(&mock.run(&["can-stop", "--order", "--json"]).out).unwrap();
+    assert_eq!(printed, json!({ "order": ["node-5", "node-4", "node-3", "node-2", "node-1"] }));
+
+    // A script must not take the list for a "yes".
+    for arguments in [&["can-stop"][..], &["can-stop", "node-1", "--order"]] {
+        assert_ne!(mock.run(arguments).code, 0);
+    }
+    let ran = Mock::new([ok(with_status("unknown"))]).run(&["can-stop", "--order"]);
+    assert_eq!((ran.code, &*ran.out), (4, ""));
+}
+
+#[test]
 fn entities_follows_the_pages() {
     let pages = || [ok(page(&["a", "b"], Some("b"))), ok(page(&["c"], None))];
     let mock = Mock::new(pages());

@@ -41,7 +41,7 @@ pub(crate) enum Command {
     /// Show the health and the nodes of a running cluster
     #[command(after_help = EXIT_CODES)]
     Status(status::Options),
-    /// Check whether a node may stop now without stopping a group
+    /// Check whether a node may stop now without stopping a group, or list the best order of restarts
     #[command(after_help = EXIT_CODES)]
     CanStop(status::CanStop),
     /// Try a new build on one node: move leaderships to it, check its work, and accept or stop it

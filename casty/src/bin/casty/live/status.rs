@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 
-use super::admin::{Access, duration};
+use super::admin::{Access, Admin, duration};
 use super::report::{Backup, CLUSTER, Cluster, Group, LastBackup, Node, Stop};
 use crate::output::{Exit, Failure, count, or_empty, span, table};
 
@@ -28,7 +28,11 @@ pub(crate) struct Options {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CanStop {
     /// The id of the node
-    node: String,
+    #[arg(required_unless_present = "order")]
+    node: Option<String>,
+    /// List all nodes in the restart order with the fewest handovers, which has the leaders last
+    #[arg(long, conflicts_with_all = ["node", "wait"])]
+    order: bool,
     /// Wait this long until the node may stop, such as 5m
     #[arg(long, value_name = "TIME", value_parser = duration)]
     wait: Option<Duration>,
@@ -59,17 +63,50 @@ pub(super) fn status(options: &Options) -> Result<Exit, Failure> {
 
 pub(super) fn can_stop(options: &CanStop) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
+    let Some(node) = &options.node else { return restart_order(&admin) };
     let sentence = |stop: &Stop| match &stop.reason {
         Some(reason) => format!("{}: {reason}", if stop.allowed { "yes" } else { "no" }),
         None => if stop.allowed { "yes" } else { "no" }.to_owned(),
     };
-    let query = [("node", options.node.as_str())];
+    let query = [("node", node.as_str())];
     let answer =
         admin.watch(&admin.progress(), ("can-stop", &query), options.wait.unwrap_or_default(), |stop: &Stop| {
             if stop.allowed { Break(()) } else { Continue(sentence(stop)) }
         })?;
     admin.print(&answer.json, sentence(&answer.value) + "\n")?;
     Ok(if answer.value.allowed { Exit::Ok } else { Exit::Refused })
+}
+
+/// Prints one node on each line, in the order in which to restart them.
+///
+/// During a deploy, a stopping leader prefers a successor with the earlier build. So its groups move once more for each
+/// of their replicas that restarts after it.
+fn restart_order(admin: &Admin) -> Result<Exit, Failure> {
+    let (path, query) = CLUSTER;
+    let cluster: Cluster = admin.get(path, query)?.value;
+    if cluster.health.exit() == Exit::Unknown {
+        let text = format!("cannot tell which nodes lead: {}", cluster.health.sentence());
+        return Err(Failure { exit: Exit::Unknown, text });
+    }
+
+    let mut nodes: Vec<_> = cluster.nodes.iter().collect();
+    nodes.sort_by_cached_key(|&node| {
+        let led = cluster.groups.iter().filter(|group| group.leader.as_ref() == Some(&node.id));
+        let with_calls = led.clone().filter(|group| group.kind.0 != "meta").count();
+        // A node that is down comes first, because the others may not be able to stop without it.
+        (node.state.0 != "unreachable", with_calls, led.count(), by_name(node))
+    });
+
+    let ids: Vec<_> = nodes.iter().map(|node| &node.id.0).collect();
+    let lines = nodes.iter().map(|node| format!("{}\n", node.id)).collect();
+    admin.print(&serde_json::json!({ "order": ids }).to_string(), lines)?;
+    Ok(Exit::Ok)
+}
+
+/// Returns a sort key that puts node-2 before node-10.
+fn by_name(node: &Node) -> (&str, usize, &str) {
+    let id = &node.id.0;
+    (id.trim_end_matches(|char: char| char.is_ascii_digit()), id.len(), id)
 }
 
 fn findings(cluster: &Cluster, rows: usize) -> String {
@@ -89,10 +126,7 @@ fn findings(cluster: &Cluster, rows: usize) -> String {
 fn nodes(cluster: &Cluster, rows: usize) -> String {
     let mut nodes: Vec<_> = cluster.nodes.iter().map(|node| (remark(node, cluster.time_ms), node)).collect();
     let is_plain = |(remark, node): &(String, &Node)| remark.is_empty() && node.state.0 == "up";
-    // node-2 comes before node-10.
-    nodes.sort_by_key(|(_, Node { id, .. })| {
-        (id.0.trim_end_matches(|char: char| char.is_ascii_digit()), id.0.len(), &id.0)
-    });
+    nodes.sort_by_key(|(_, node)| by_name(node));
     if nodes.len() > rows {
         nodes.sort_by_key(is_plain);
     }
