@@ -1,7 +1,7 @@
 //! The guide: one page for each topic.
 //!
-//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`testing`], [`state`], [`deploys`],
-//! [`cluster`] and [`mirrors`].
+//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`live`], [`testing`],
+//! [`state`], [`deploys`], [`cluster`] and [`mirrors`].
 
 #[doc = include_str!("docs/actors.md")]
 pub mod actors {}
@@ -21,6 +21,10 @@ pub mod data {}
 #[cfg(feature = "cluster")]
 #[doc = include_str!("docs/flows.md")]
 pub mod flows {}
+
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/live.md")]
+pub mod live {}
 
 #[doc = include_str!("docs/testing.md")]
 pub mod testing {}

@@ -12,3 +12,4 @@ import './stuck.test.js';
 import './layout.test.js';
 import './shop.test.js';
 import './demo.test.js';
+import './chat.test.js';

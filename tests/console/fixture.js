@@ -6,7 +6,7 @@ import { after, test } from 'node:test';
 import { eventually, launch, newTab } from './browser.js';
 import { Mock } from './mock.js';
 
-const browser = await launch();
+export const browser = await launch();
 after(() => browser.close());
 
 /** A second tab, in which time passes by itself. */

@@ -57,6 +57,15 @@ fn links_from_items_lead_to_headings_of_the_guide() {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
+/// The guide cannot compile routes, because casty does not depend on casty-http.
+#[test]
+fn the_routes_in_the_guide_are_those_of_the_chat() {
+    let read = |file| fs::read_to_string(repository().join(file)).unwrap().split_whitespace().collect::<String>();
+    let page = read("casty/src/docs/live.md");
+    let routes = page.split("```").find_map(|block| block.strip_prefix("rust,ignore")).unwrap();
+    assert!(read("examples/chat/src/web.rs").contains(routes));
+}
+
 #[test]
 fn a_rendered_page_has_a_title_and_no_scaffolding() {
     let source = "Sums: how to add.\n\n# Use\n\n```no_run\n# use a::b;\n\n#[actor]\n#\nlet a = b[0](c);\n\n# fn main() {}\n```\n\n```sh\n# 5\n```\n";
