@@ -8,6 +8,7 @@ use std::time::Duration;
 use casty::admin::recover;
 use casty::cluster::{Client, ClientConfig};
 use casty::data::{Cursor, Follow, Followed, Map, Page};
+use casty::monitor::JsonLines;
 use casty::prelude::*;
 use casty::testkit::TestCluster;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, insecure, node, ready};
@@ -334,4 +335,28 @@ fn a_cursor_has_one_spelling() {
     for text in ["", "-1", "+1", "1-", "1-ab", "1-0000000000000000", "18446744073709551616", "1\n", "é"] {
         assert!(text.parse::<Cursor>().is_err(), "{text}");
     }
+}
+
+#[tokio::test]
+async fn a_follower_starts_over_when_an_import_fills_the_map_behind_it() {
+    let (cluster, rooms, lobby) = start().await;
+    let kind = JsonLines::of::<Room>("room");
+    let import = async |members: &str| {
+        let line = format!("{{\"type\":\"room\",\"id\":\"lobby\",{members}}}\n");
+        assert_eq!(crate::repairs::import(&cluster, &kind, &line).await.error, None);
+    };
+    lobby.say(0..3).await.unwrap();
+    let mut stream = follow(&rooms, Cursor::START);
+    assert_eq!(items(&mut stream).await, "0=0, 1=1, 2=2");
+
+    // The parts of a large map arrive like this, in one record each.
+    import(r#""version":1,"fields":{"is_locked":false},"maps":{"lines":{}}"#).await;
+    assert_eq!(items(&mut stream).await, "reset, gap to 3");
+    import(r#""map":"lines","key":0,"value":10"#).await;
+    assert_eq!(items(&mut stream).await, "reset, 0=10");
+    import(r#""map":"lines","key":1,"value":11"#).await;
+    assert_eq!(items(&mut stream).await, "reset, 0=10, 1=11");
+
+    import(r#""map":"lines","key":3,"value":13"#).await;
+    assert_eq!(items(&mut stream).await, "3=13");
 }

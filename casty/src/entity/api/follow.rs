@@ -35,7 +35,7 @@ pub enum Followed<V> {
         /// The position before the first remaining entry.
         cursor: Cursor,
     },
-    /// The cursor does not belong to the map, which was cleared, deleted or restored, or ends before the cursor.
+    /// The cursor does not belong to the map, which was cleared, deleted, imported or restored, or ends before it.
     /// Discard all earlier entries. The current map follows from its start.
     Reset {
         /// The start of the map.

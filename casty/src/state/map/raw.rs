@@ -157,9 +157,17 @@ pub(crate) fn with_entries(
     entries: impl Iterator<Item = (Vec<u8>, Option<Bytes>)>,
 ) -> Result<Vec<u8>, BoxError> {
     let mut map = RawMap::restored(decode(field)?, None);
+    let highest = map.header.highest.clone();
+    let mut changes_history = false;
     for (key, entry) in entries {
         let old = map.get(&key);
+        changes_history |= entry.is_some() && Some(&key) <= highest.as_ref();
         map.set(key, old.as_ref(), entry);
+    }
+
+    // A large import takes several records. Followers may have passed these keys in between, so they have to start over.
+    if changes_history {
+        map.set_salt(map.salt() + 1);
     }
     Ok(encode(&map.saved())?)
 }
@@ -221,12 +229,19 @@ impl RawMap {
         self.header.revision = (salt << REVISION_COUNT_BITS) & (u64::MAX >> 1);
     }
 
+    fn salt(&self) -> u64 {
+        self.header.revision >> REVISION_COUNT_BITS
+    }
+
     /// Returns a hash that differs for all other maps, and for a restored copy of this one. Users store it in their
-    /// cursors, so it must not change. A map has none until its first entry is stored.
+    /// cursors, so it must not change. A map has none before its first entry.
     pub(super) fn identity(&self) -> Option<u64> {
+        if self.header.id.is_none() && self.header.highest.is_some() {
+            // An import has emptied the map, or its entries come from `new`. The stored ones may turn out differently.
+            return Some(u64::MAX);
+        }
         let owner = self.stored.as_ref()?.owner_hash();
-        let salt = self.header.revision >> REVISION_COUNT_BITS;
-        Some(stable_hash_parts(&[&owner.to_le_bytes(), &self.header.id?.to_le_bytes(), &salt.to_le_bytes()]))
+        Some(stable_hash_parts(&[&owner.to_le_bytes(), &self.header.id?.to_le_bytes(), &self.salt().to_le_bytes()]))
     }
 
     /// Takes the changes for a record of this `version`. From now on, the map reads them from `entries`, under `id`.
