@@ -200,6 +200,22 @@ async fn the_failure_of_a_carried_attempt_counts_once_in_both_forms_of_flows() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_operators_retry_does_not_cut_a_carried_attempt_off() {
+    let service = Service::start(1).await;
+    let ann = service.assistants.entity("ann");
+    ann.consult(Prompt { fails_once: true, ..prompt(1, 80) }).await.unwrap();
+    let is_listed = || service.model.tries(1).get(1).is_some_and(|second| second.started.elapsed() > 62 * SECOND);
+    eventually(200 * SECOND, "the second try has taken a minute", is_listed).await;
+    service.cluster.split(1, 64).await;
+
+    service.assistants.stuck().await.unwrap()[0].retry().await.unwrap();
+
+    let mut answers = service.assistants.subscribe("ann", Answers);
+    while timeout(200 * SECOND, answers.next()).await.unwrap().unwrap().unwrap().is_empty() {}
+    assert_eq!(service.model.tries(1).len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_group_waits_for_its_attempts_while_older_nodes_may_return() {
     let mut service = Service::start_with(3, |config| config.level_max(3)).await;
     let run = service.ask(prompt(1, 5)).await;

@@ -11,7 +11,7 @@ use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stab
 use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
-use crate::entity::orders::{Advice, CallReport};
+use crate::entity::orders::{Advice, CallReport, Mark};
 use crate::entity::programs::Lack;
 use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
@@ -102,6 +102,10 @@ impl Surroundings for OnNode {
 
     fn belongs_to_run(&self, row: &RowName) -> bool {
         self.parts.state.belongs_to_run(row).unwrap_or(true)
+    }
+
+    fn is_carried(&self, row: &RowName) -> bool {
+        matches!(self.parts.state.entity_row(row), Ok(Some(stored)) if Mark::of(&stored.why).is_some())
     }
 
     fn report_call(&self, entity_type: u32, id: &EntityId, report: CallReport) -> Result<Advice, Refusal> {

@@ -19,7 +19,7 @@ use crate::ledger::Number;
 /// How often an attempt is reported. An interruption reaches a carried attempt within this time.
 const REPORT_PERIOD: Duration = Duration::from_millis(500);
 
-/// The first delay before a result is reported again. It doubles up to the period.
+/// The first delay before the carrier asks whether a result is committed. It doubles with each question.
 const REPORT_DELAY_MIN: Duration = Duration::from_millis(50);
 
 /// How long an attempt keeps running without an answer to its reports, on top of the time for an election.
@@ -93,7 +93,7 @@ impl Carrier {
             return;
         }
         tracing::warn!(
-            "attempts of flows did not finish before this node stopped, and are retried; see `NodeConfig::drain_timeout`"
+            "attempts of flows did not finish or did not reach their leader in time, and are retried; see `NodeConfig::drain_timeout`"
         );
         self.0.send_modify(|stage| *stage = Stage::CuttingOff.max(*stage));
         // A runner that gets no report retries its attempt later.
@@ -151,10 +151,17 @@ async fn report_running(path: &EntityPath, report: &CallReport, mut call: Call) 
 }
 
 /// Reports the end of a call until it is committed, because the runner that takes it may stop before that.
-async fn report_end(path: &EntityPath, report: &CallReport) {
-    let mut delay = Duration::ZERO;
-    while ask_after(delay, UNDELIVERED_MAX, path, report).await != Advice::Drop {
-        delay = (2 * delay).clamp(REPORT_DELAY_MIN, REPORT_PERIOD);
+async fn report_end(path: &EntityPath, with_end: &CallReport) {
+    let without_end = CallReport { end: None, ..with_end.clone() };
+    while ask_after(Duration::ZERO, UNDELIVERED_MAX, path, with_end).await != Advice::Drop {
+        // A result can be large, so it is sent again only if the commit does not follow soon.
+        let mut delay = REPORT_DELAY_MIN;
+        while delay < 2 * REPORT_PERIOD {
+            if ask_after(delay, UNDELIVERED_MAX, path, &without_end).await == Advice::Drop {
+                return;
+            }
+            delay *= 2;
+        }
     }
 }
 

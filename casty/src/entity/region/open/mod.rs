@@ -421,6 +421,9 @@ impl OpenRegion {
                     RowName { space: repair.space(), entity_type: session.entity_type, entity, name: repair.name };
                 if repair.discards && self.starts.node.belongs_to_run(&row) {
                     Outcome::Refused(Rule::DiscardOfRun.into())
+                } else if !repair.discards && self.starts.node.is_carried(&row) {
+                    // It is being tried already. The move would erase its mark, and so cut that try off.
+                    return self.confirm(id, reasons::flag(true), 0);
                 } else if let Some(due) = self.starts.node.time_of_retry(&row) {
                     let to = (!repair.discards).then(|| (Timing { due, ..Timing::default() }, String::new()));
                     let batch = self.log.push_move(Move { row, number: repair.number, to });

@@ -88,6 +88,9 @@ pub(crate) trait Surroundings: Send {
     /// Returns whether the run of a `#[flow]` may need a row to end.
     fn belongs_to_run(&self, row: &RowName) -> bool;
 
+    /// Returns whether a node carries the attempt of a row.
+    fn is_carried(&self, row: &RowName) -> bool;
+
     /// Passes the report of a carried attempt to the runner, and returns the answer.
     fn report_call(&self, entity_type: u32, id: &EntityId, report: CallReport) -> Result<Advice, Refusal>;
 

@@ -32,7 +32,7 @@ pub(super) enum Handover {
 
 impl Mark {
     /// Returns the mark in the cause of a row.
-    pub(super) fn of(why: &str) -> Option<Self> {
+    pub(in crate::entity) fn of(why: &str) -> Option<Self> {
         u64::from_str_radix(why.strip_prefix(MARKED)?, 16).ok().map(Self)
     }
 

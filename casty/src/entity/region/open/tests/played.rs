@@ -129,6 +129,10 @@ impl Surroundings for Node {
         false
     }
 
+    fn is_carried(&self, _: &RowName) -> bool {
+        false
+    }
+
     fn report_call(&self, _: u32, _: &EntityId, _: CallReport) -> Result<Advice, Refusal> {
         Ok(Advice::Drop)
     }
