@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use casty::durable::{Attempt, Flow, GaveUp, Interruption, InvocationId, Retry, Run, RunId};
+use casty::durable::{Attempt, Flow, GaveUp, Interruption, InvocationId, Retry, Run, RunId, When};
 use casty::prelude::*;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
@@ -165,6 +165,14 @@ impl Assistant {
         Ok(())
     }
 
+    /// Returns whether the run was interrupted before a pause of a minute, and after it.
+    #[flow]
+    pub async fn ponder(flow: &mut Run<'_, Self>) -> Result<[bool; 2], ()> {
+        let before = flow.with("before", |_, ctx| ctx.is_interrupted()).await;
+        flow.sleep("pause", When::after(Duration::from_secs(60))).await;
+        Ok([before, flow.with("after", |_, ctx| ctx.is_interrupted()).await])
+    }
+
     /// Asks the model in the older form of flows.
     #[message(flow)]
     pub async fn consult(flow: &mut Flow<'_, Self>, prompt: Prompt) {
@@ -178,6 +186,7 @@ impl Assistant {
     pub fn hush(&mut self, ctx: &mut Ctx<Self>) {
         ctx.interrupt_flow::<Answer>();
         ctx.interrupt_flow::<Discuss>();
+        ctx.interrupt_flow::<Ponder>();
     }
 
     /// Interrupts one run.

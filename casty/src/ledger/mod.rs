@@ -177,8 +177,6 @@ struct Own {
     skipped: Option<Skipped>,
     /// The cancel that the closure of a step has made of its own run.
     cancels_own_run: Option<Cancel>,
-    /// Whether that closure has interrupted its own run.
-    interrupts_own_run: bool,
     /// The operations that wake other runs, once these are known. The record has them only if it changes the state.
     wakes: Option<Vec<Operation>>,
 }

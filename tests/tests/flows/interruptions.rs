@@ -77,6 +77,16 @@ async fn past_the_point_of_no_return_only_an_interruption_signals_and_it_lasts_f
 }
 
 #[tokio::test]
+async fn a_step_sees_an_interruption_that_no_attempt_has_seen() {
+    let chat = Chat::open().await;
+    let run = chat.ann.ponder().await.unwrap();
+    chat.cluster.advance(2 * SECOND).await;
+    chat.ann.hush().await.unwrap();
+
+    assert_eq!(chat.assistants.outcome("ann", run).await.unwrap(), Ok(Ok([false, true])));
+}
+
+#[tokio::test]
 async fn a_step_can_interrupt_its_own_run() {
     let chat = Chat::open().await;
     let run = chat.ann.discuss(prompt(1), 1, true).await.unwrap();

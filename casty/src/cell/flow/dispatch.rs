@@ -341,6 +341,12 @@ impl<A: Actor> Ctx<A> {
             interrupt_flow(ledger, M::NAME);
         }
     }
+
+    /// Returns whether the current run is [interrupted](Self::interrupt_run). Call it in a [`with`](Run::with) step to
+    /// skip later steps, or in the flow's `then`. In other handlers, it returns `false`.
+    pub fn is_interrupted(&mut self) -> bool {
+        self.ledger().is_some_and(|ledger| ledger.fires_interrupted_run())
+    }
 }
 
 /// Returns the key of the new run. After a refusal, the handler is undone, and so nobody gets the key.

@@ -69,6 +69,8 @@ pub(super) struct FlowFiring {
     resume: Resume,
     /// The run as it was before this firing.
     before: Standing,
+    /// Whether the run is interrupted. The closure of one of its own steps can set this.
+    is_interrupted: bool,
     /// The handler takes it.
     resumed: Option<Resumed>,
     /// Only stores the answer that has caused this firing, or ends the wait for the `rate`. The cell takes it if the
@@ -119,6 +121,7 @@ impl FlowFiring {
             flow: None,
             resume: Resume::Again,
             before: Standing::of(row),
+            is_interrupted: row.is_interrupted(),
             resumed: None,
             fallback: None,
             beginning: None,

@@ -468,7 +468,7 @@ impl Replay {
             for cancel in ledger.draft().own.cancels_own_run.take().into_iter().chain(deleted) {
                 self.run.row.take_cancel(&cancel);
             }
-            if std::mem::take(&mut ledger.draft().own.interrupts_own_run) {
+            if ledger.fires_interrupted_run() {
                 self.run.row.interrupt();
             }
         } else if let Some(Some(RunRow { next, stop, .. })) = ledger.attempt(|ledger| ledger.run(&self.run.name)) {

@@ -23,9 +23,9 @@ impl Ledger {
     pub(crate) fn interrupt_run(&mut self, key: RunKey) -> Result<(), Refusal> {
         self.allow_interruptions()?;
         let name = key.name();
-        if self.flow_firing().is_some_and(|firing| firing.name == name) {
+        if let Some(firing) = self.flow_firing_mut().filter(|firing| firing.name == name) {
             // One of its own steps is running. The replay has the current row, and marks it after that step.
-            self.draft().own.interrupts_own_run = true;
+            firing.is_interrupted = true;
         } else if let Some(mut run) = self.run(&name)? {
             if run.interrupt() {
                 // An amended row keeps its number, so the future of its attempt continues.
@@ -46,6 +46,11 @@ impl Ledger {
             self.interrupt_run(key)?;
         }
         Ok(())
+    }
+
+    /// Returns whether the running handler continues a run that is interrupted.
+    pub(crate) fn fires_interrupted_run(&self) -> bool {
+        self.flow_firing().is_some_and(|firing| firing.is_interrupted)
     }
 
     fn allow_interruptions(&self) -> Result<(), Refusal> {
