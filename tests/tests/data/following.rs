@@ -76,6 +76,11 @@ impl Room {
     }
 
     #[message]
+    fn padded(&self, from: u64) -> Page<String> {
+        self.since(from).filter_map(|_, _| Some("x".repeat(40_000)))
+    }
+
+    #[message]
     fn fragile(&self, from: u64, fails: bool) -> Page<u64> {
         assert!(!fails, "as the test wants");
         self.since(from)
@@ -359,4 +364,15 @@ async fn a_follower_starts_over_when_an_import_fills_the_map_behind_it() {
 
     import(r#""map":"lines","key":3,"value":13"#).await;
     assert_eq!(items(&mut stream).await, "3=13");
+}
+
+#[tokio::test]
+async fn a_page_ends_early_if_its_converted_values_are_large() {
+    let (_cluster, _, lobby) = start().await;
+    lobby.say(0..5).await.unwrap();
+
+    for (from, entries, next) in [(0, 2, 2), (2, 2, 4), (4, 1, 5)] {
+        let page = lobby.padded(from).await.unwrap();
+        assert_eq!((page.entries().len(), page.cursor().key()), (entries, next));
+    }
 }

@@ -227,7 +227,8 @@ impl<V: Serialize + DeserializeOwned> Map<u64, V> {
     /// The page ends early with the entry that reaches 64 KiB. A `limit` of 0 counts as 1. No page has the key
     /// `u64::MAX`, because no cursor lies behind it.
     pub fn page(&self, from: u64, limit: usize) -> Page<V> {
-        Page::read(&self.raw, from, limit).filter_map(|_, entry| Some(self.value_of(&entry)))
+        let Page { entries, extent } = Page::read(&self.raw, from, limit);
+        Page { entries: entries.into_iter().map(|(key, entry)| (key, self.value_of(&entry))).collect(), extent }
     }
 }
 

@@ -9,6 +9,7 @@ use super::cursor::Cursor;
 use super::fail::fail;
 use super::raw::{RawMap, RawRange};
 use crate::base::Direction;
+use crate::codec::encode;
 use crate::state::sort_key::{key_of, span_of};
 
 /// A page ends with the entry that reaches this size.
@@ -63,9 +64,22 @@ impl<V> Page<V> {
     }
 
     /// Converts each value, and hides those for which `convert` returns `None`. Followers skip them without a gap.
-    pub fn filter_map<U>(self, mut convert: impl FnMut(u64, V) -> Option<U>) -> Page<U> {
-        let entries = self.entries.into_iter().filter_map(|(key, value)| Some((key, convert(key, value)?)));
-        Page { entries: entries.collect(), extent: self.extent }
+    ///
+    /// The page ends early with the converted value that reaches 64 KiB, so a conversion may add large data.
+    pub fn filter_map<U: Serialize>(self, mut convert: impl FnMut(u64, V) -> Option<U>) -> Page<U> {
+        let mut page = Page { entries: Vec::new(), extent: self.extent };
+        let mut bytes = 0;
+        for (key, value) in self.entries {
+            let Some(value) = convert(key, value) else { continue };
+            // A value that cannot be encoded fails the reply anyway.
+            bytes += encode(&value).map_or(0, |encoded| encoded.len());
+            page.entries.push((key, value));
+            if bytes >= FOLLOWED_PAGE_BYTES_MAX {
+                page.extent.next = key.saturating_add(1);
+                break;
+            }
+        }
+        page
     }
 }
 
