@@ -177,6 +177,17 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_is_stopping_is_not_said_to_be_behind() {
+        let topology = topology();
+        let [first, second, _] = replicas(&topology);
+        let Survey { reachable, older, mut vitals, .. } = survey(&topology, "abcde", "", |_| {});
+        vitals.get_mut(&key(second)).unwrap().is_stopping = true;
+
+        let stop = Survey::new(&topology, reachable, older, vitals, &|_| None).stop(key(first));
+        assert!(stop.reason.contains(&format!("Wait for {second} to finish stopping")), "{stop:?}");
+    }
+
+    #[test]
     fn failing_calls_take_the_headline_from_a_pause() {
         let topology = topology();
         let mut survey = survey(&topology, "abcde", "", |_| {});

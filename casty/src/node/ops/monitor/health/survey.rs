@@ -324,8 +324,11 @@ impl<'a> Survey<'a> {
             let lacking = stopped.iter().flat_map(|group| group.lacking()).filter(|other| *other != node);
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
             let disks = self.names(behind.iter().copied().filter(|other| self.disk_trouble(*other).is_some()), "and");
+            let is_stopping = |other: &NodeKey| self.vitals.get(other).is_some_and(|it| it.is_stopping);
+            let stopping = self.names(behind.iter().copied().filter(is_stopping), "and");
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
+                _ if !stopping.is_empty() => format!("Wait for {stopping} to finish stopping, and to start again."),
                 _ if !disks.is_empty() => format!("Mend the disk of {disks} first."),
                 _ if stopped.iter().all(|group| !self.missed_by_machine(group).is_empty()) => format!(
                     "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the \
