@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use casty::durable::{Attempt, Flow, GaveUp, Interruption, InvocationId, Retry, Run, RunId, When};
 use casty::prelude::*;
+use futures_util::TryFutureExt;
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -163,6 +164,14 @@ impl Assistant {
             return flow.again(Discuss { prompt, rounds: rounds - 1, interrupts_itself: false }).await;
         }
         Ok(())
+    }
+
+    /// Asks the model for a value of this size.
+    #[flow]
+    pub async fn draw(flow: &mut Run<'_, Self>, prompt: Prompt, bytes: usize) -> Result<usize, GaveUp> {
+        let model = flow.provided::<Model>().expect("the test provides it");
+        let draw = |attempt| model.clone().generate(prompt, attempt, None).map_ok(move |_| "x".repeat(bytes));
+        Ok(flow.attempt("model", ONE_HOUR, draw).await?.len())
     }
 
     /// Returns whether the run was interrupted before a pause of a minute, and after it.

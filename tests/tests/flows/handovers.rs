@@ -132,6 +132,24 @@ async fn a_rush_of_attempts_outlasts_the_drain_timeout_of_two_splits() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn large_results_take_turns_and_none_is_repeated() {
+    let mut service = Service::start(3).await;
+    let draw = async |id: u64| service.assistants.entity(id.to_string()).draw(prompt(id, 5), 1_000_000).await.unwrap();
+    let runs = join_all((0..20).map(draw)).await;
+    service.ask(prompt(20, 0)).await;
+    let _stopping = service.stop_leader(false).await;
+
+    let finish = async |(id, run): (u64, RunId<Draw>)| {
+        assert_eq!(service.assistants.outcome(id.to_string(), run).await, Ok(Ok(Ok(1_000_000))));
+        assert_eq!(service.model.tries(id).len(), 1);
+        service.model.tries(id)[0].ended.unwrap().elapsed()
+    };
+    let delays = timeout(DEADLINE, join_all((0..).zip(runs).map(finish))).await.unwrap();
+    // The carrier learns of the first commits after 50 ms.
+    assert_eq!(delays.iter().filter(|delay| delay.as_millis() < 45).count(), 8, "{delays:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_single_node_that_stops_after_a_split_waits_once_for_its_attempts() {
     let mut service = Service::start(1).await;
     service.ask(prompt(1, 60)).await;

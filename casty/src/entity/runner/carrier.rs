@@ -3,9 +3,11 @@
 //! The carrier reports each attempt to whichever runner has its row now, until that row no longer has the
 //! [mark](Mark) of the handover. [`handover`](super::reminders::handover) is the runner's side.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{oneshot, watch};
+use futures_util::FutureExt;
+use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::call::Call;
@@ -31,9 +33,25 @@ const UNDELIVERED_MAX: Duration = Duration::from_secs(60);
 /// How long a stopping node waits for the answers to its last reports.
 const LAST_REPORTS_MAX: Duration = Duration::from_secs(1);
 
-/// The attempts that a node carries. The task of each one holds a receiver.
-#[derive(Default)]
-pub(crate) struct Carrier(watch::Sender<Stage>);
+/// The most bytes of results that are on their way to a commit. More would delay the other calls on the same links.
+const CARRIED_BYTES_MAX: usize = 8 << 20;
+
+/// A result up to this size does not wait behind larger ones.
+const SMALL_RESULT_BYTES: usize = 4 << 10;
+
+/// The attempts that a node carries.
+pub(crate) struct Carrier {
+    /// The task of each attempt holds a receiver.
+    stage: watch::Sender<Stage>,
+    /// One permit for each byte of a result.
+    window: Arc<Semaphore>,
+}
+
+impl Default for Carrier {
+    fn default() -> Self {
+        Self { stage: watch::Sender::default(), window: Arc::new(Semaphore::new(CARRIED_BYTES_MAX)) }
+    }
+}
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -67,8 +85,8 @@ pub(super) fn patience(router: &Router) -> Duration {
 impl Carrier {
     /// Takes an attempt. `path` leads to the region of its entity.
     pub(super) fn carry(&self, path: EntityPath, carried: Carried) {
-        let mut stage = self.0.subscribe();
-        let reports = carried.report(path, stage.clone());
+        let mut stage = self.stage.subscribe();
+        let reports = carried.report(path, stage.clone(), self.window.clone());
         spawn_boxed(async move {
             tokio::select! {
                 biased;
@@ -79,12 +97,12 @@ impl Carrier {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_closed()
+        self.stage.is_closed()
     }
 
     /// Waits until the results of all attempts are committed, or no longer needed.
     pub(crate) async fn emptied(&self) {
-        self.0.closed().await;
+        self.stage.closed().await;
     }
 
     /// Waits for the attempts until the deadline. Then it cuts off the rest, which their runners retry at once.
@@ -95,14 +113,14 @@ impl Carrier {
         tracing::warn!(
             "attempts of flows did not finish or did not reach their leader in time, and are retried; see `NodeConfig::drain_timeout`"
         );
-        self.0.send_modify(|stage| *stage = Stage::CuttingOff.max(*stage));
+        self.stage.send_modify(|stage| *stage = Stage::CuttingOff.max(*stage));
         // A runner that gets no report retries its attempt later.
         let _ = timeout(LAST_REPORTS_MAX, self.emptied()).await;
     }
 
     /// Drops all attempts without a report.
     pub(crate) fn stop(&self) {
-        self.0.send_replace(Stage::Stopped);
+        self.stage.send_replace(Stage::Stopped);
     }
 }
 
@@ -112,7 +130,7 @@ async fn reaches(stage: &mut watch::Receiver<Stage>, wanted: Stage) {
 }
 
 impl Carried {
-    async fn report(self, path: EntityPath, mut stage: watch::Receiver<Stage>) {
+    async fn report(self, path: EntityPath, mut stage: watch::Receiver<Stage>, window: Arc<Semaphore>) {
         let _ = self.marked.await;
         let mut report = CallReport { name: self.row.name, number: self.number, mark: self.mark, end: None };
 
@@ -125,7 +143,7 @@ impl Carried {
             },
         };
         if report.end.is_some() {
-            report_end(&path, &report).await;
+            report_end(&path, &report, &window).await;
         }
     }
 }
@@ -151,13 +169,29 @@ async fn report_running(path: &EntityPath, report: &CallReport, mut call: Call) 
 }
 
 /// Reports the end of a call until it is committed, because the runner that takes it may stop before that.
-async fn report_end(path: &EntityPath, with_end: &CallReport) {
+async fn report_end(path: &EntityPath, with_end: &CallReport, window: &Semaphore) {
     let without_end = CallReport { end: None, ..with_end.clone() };
-    while ask_after(Duration::ZERO, UNDELIVERED_MAX, path, with_end).await != Advice::Drop {
-        // A result can be large, so it is sent again only if the commit does not follow soon.
+    let is_awaited_after = |delay| ask_after(delay, UNDELIVERED_MAX, path, &without_end).map(|it| it != Advice::Drop);
+    let bytes = match &with_end.end {
+        Some(CallEnd::Answered(message)) if message.body.len() > SMALL_RESULT_BYTES => message.body.len(),
+        _ => 0,
+    };
+
+    loop {
+        let _room = tokio::select! {
+            biased;
+            room = window.acquire_many(bytes.min(CARRIED_BYTES_MAX) as u32) => room,
+            // Without reports, the runner would retry the attempt while its result waits here.
+            () = async { while is_awaited_after(REPORT_PERIOD).await {} } => return,
+        };
+        if ask_after(Duration::ZERO, UNDELIVERED_MAX, path, with_end).await == Advice::Drop {
+            return;
+        }
+
+        // The result is sent again only if its commit does not follow soon.
         let mut delay = REPORT_DELAY_MIN;
         while delay < 2 * REPORT_PERIOD {
-            if ask_after(delay, UNDELIVERED_MAX, path, &without_end).await == Advice::Drop {
+            if !is_awaited_after(delay).await {
                 return;
             }
             delay *= 2;
