@@ -874,12 +874,12 @@ impl CellTask {
         let version = records.version();
         // A `Drop` is the user's code, and may panic.
         let _ = catch_unwind(AssertUnwindSafe(|| drop(instance)));
+        // The region has counted the cells that it stopped. After the report, it stops this one without counting it.
+        if recorded.is_err() && shared.progress.incarnation().is_some() {
+            host.lost_on_stop();
+        }
         host.report(Report::Gone);
         if let Err(why) = recorded {
-            // The region has counted the cells that it stopped.
-            if shared.progress.incarnation().is_some() {
-                host.lost_on_stop();
-            }
             warn_of_loss(actor, scope.id(), &why);
         } else if version > before && poll_fn(|cx| shared.progress.poll(cx, version, 0)).await.is_err() {
             warn_of_loss(actor, scope.id(), &"this node no longer leads the entity's group");
