@@ -54,7 +54,9 @@ impl Disk {
 
     /// Frees the space that [`fill`](Self::fill) has used.
     pub fn free(&self) -> Result<(), HarnessError> {
-        match fs::remove_file(self.ballast()) {
+        // A process that another thread is starting may still hold the file open, and then removing it frees nothing.
+        let emptied = fs::File::options().write(true).truncate(true).open(self.ballast());
+        match emptied.and_then(|_| fs::remove_file(self.ballast())) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
                 Err(HarnessError::File { action: "free", path: self.path.clone(), source })
             }

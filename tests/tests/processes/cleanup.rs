@@ -88,7 +88,7 @@ async fn writes_to_a_full_disk_fail_until_space_is_freed() {
     let write = |path: &Path| fs::File::create(path.join("log")).and_then(|mut file| file.write_all(&[1; 8192]));
     write(disk.path()).unwrap();
     disk.fill().unwrap();
-    fs::remove_file(disk.path().join("log")).unwrap();
+    fs::write(disk.path().join("log"), []).unwrap();
     disk.fill().unwrap();
     assert_eq!(write(disk.path()).unwrap_err().kind(), ErrorKind::StorageFull);
     disk.free().unwrap();
