@@ -145,7 +145,8 @@ async fn an_interrupted_transfer_is_resumed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_chunks_behind_a_damaged_one_are_sent_again_and_the_earlier_ones_are_not() {
-    let cluster = Cluster::start(MEMORY, compacting()).await;
+    // If a thread read ahead, its timing could let all chunks leave before this test gets to damage one.
+    let cluster = Cluster::start(MEMORY, RaftSettings { snapshot_threads: false, ..compacting() }).await;
     cluster.fill().await;
     let mut sent = cluster.net.chunks();
     cluster.rejoin();
