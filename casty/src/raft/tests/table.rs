@@ -104,7 +104,9 @@ impl RowReader for FailingReader {
 
 /// Returns the value of a key's row.
 fn value(key: &[u8]) -> Vec<u8> {
-    key.iter().copied().cycle().take(ROW_BYTES).collect()
+    let mut value = key.repeat(ROW_BYTES.div_ceil(key.len()));
+    value.truncate(ROW_BYTES);
+    value
 }
 
 impl Machine for TableMachine {
