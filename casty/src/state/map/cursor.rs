@@ -45,8 +45,11 @@ impl Cursor {
     }
 
     pub(super) fn new(key: u64, map: Option<NonZeroU64>) -> Self {
-        // A follower at the start has seen nothing that another map could contradict.
-        Self { key, map: map.filter(|_| key > 0) }
+        if key == 0 {
+            // A follower at the start has seen nothing that another map could contradict.
+            return Self::START;
+        }
+        Self { key, map }
     }
 
     /// Returns the position behind the entry with this key, in the same map.
