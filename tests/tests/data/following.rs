@@ -28,8 +28,12 @@ struct Room {
 
 #[actor(name = "data.Room", messages = "rooms")]
 impl Room {
-    fn new(_: EntityId) -> Self {
-        Self::default()
+    fn new(id: EntityId) -> Self {
+        let mut room = Self::default();
+        if id.as_str() == "greeting" {
+            room.lines.push(99);
+        }
+        room
     }
 
     #[message]
@@ -191,6 +195,18 @@ async fn a_cursor_of_another_map_resets_even_if_that_map_had_the_same_id() {
     lobby.wipe().await.unwrap();
     lobby.say(4..7).await.unwrap();
     assert_eq!(items(&mut stream).await, "reset, 0=4, 1=5, 2=6");
+}
+
+#[tokio::test]
+async fn a_follower_of_the_entries_from_new_notices_that_they_were_replaced() {
+    let (_cluster, rooms, _) = start().await;
+    let room = rooms.entity("greeting");
+    let cursor = room.since(0).await.unwrap().cursor();
+    assert_eq!(cursor.key(), 1);
+
+    room.wipe().await.unwrap();
+    room.say(0..2).await.unwrap();
+    assert_eq!(items(&mut rooms.follow("greeting", cursor, |from| Since { from })).await, "reset, 0=0, 1=1");
 }
 
 #[tokio::test]

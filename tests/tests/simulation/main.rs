@@ -6,6 +6,7 @@ mod attempts;
 mod backups;
 mod determinism;
 mod findings;
+mod following;
 mod history;
 mod losses;
 mod mirrors;

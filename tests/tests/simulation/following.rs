@@ -1,0 +1,165 @@
+//! Followers of a map and transient handlers under all faults.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use casty::data::{Cursor, Followed, Map, Page};
+use casty::prelude::*;
+use casty::testkit::sim::{Client, FaultKind, Faults, Scenario, Sim};
+use casty_tests::thorough::repetitions;
+use parking_lot::Mutex;
+use tokio::time::{interval, timeout};
+
+const ROOM: &str = "lobby";
+const READERS: usize = 6;
+
+#[persistent(lines, maps(lines))]
+#[derive(Default)]
+struct Room {
+    lines: Map<u64, u64>,
+    draft: u64,
+}
+
+#[actor(name = "following.Room")]
+impl Room {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[message]
+    fn say(&mut self, line: u64) -> u64 {
+        self.lines.push(line)
+    }
+
+    /// Returns the number of lines.
+    #[message(transient)]
+    fn type_draft(&mut self, draft: u64) -> u64 {
+        self.draft = draft;
+        self.lines.page(u64::MAX, 1).cursor().key()
+    }
+
+    #[message]
+    fn since(&self, from: u64) -> Page<u64> {
+        self.lines.page(from, 5)
+    }
+
+    #[message]
+    fn transcript(&self) -> Vec<u64> {
+        self.lines.iter().map(|(_, line)| line).collect()
+    }
+}
+
+/// What a browser keeps while it reconnects from node to node.
+#[derive(Default)]
+struct Reader {
+    cursor: Cursor,
+    lines: Vec<u64>,
+}
+
+impl Reader {
+    /// Follows the room until this reader has `count` lines.
+    async fn read(&mut self, rooms: &Entities<Room>, count: usize) -> Result<(), String> {
+        let mut stream = rooms.follow(ROOM, self.cursor, |from| Since { from });
+        while self.lines.len() < count {
+            match stream.next().await {
+                Some(Ok(Followed::Entry { key, value, cursor })) if key == self.lines.len() as u64 => {
+                    self.lines.push(value);
+                    self.cursor = cursor;
+                }
+                Some(Ok(other)) => return Err(format!("{other:?} follows {:?}", self.cursor)),
+                Some(Err(_)) => {}
+                None => break,
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Default)]
+struct Workload {
+    readers: [tokio::sync::Mutex<Reader>; READERS],
+    /// The lines whose writers have an answer, by their keys.
+    said: Mutex<BTreeMap<u64, u64>>,
+}
+
+impl Workload {
+    fn add_to(run: &mut Scenario) {
+        let workload = Arc::new(Self::default());
+        run.setup(|client| async move { Ok(client.node().entities::<Room>("room").start().await?) });
+        let writers = workload.clone();
+        run.client(move |client| writers.clone().write(client));
+        for _ in 0..2 {
+            let readers = workload.clone();
+            run.client(move |client| readers.clone().read(client));
+        }
+        run.finally("each reader gets the whole transcript", move |client| workload.clone().check(client));
+    }
+
+    async fn write(self: Arc<Self>, client: Client) {
+        let room = client.program::<Entities<Room>>().entity(ROOM);
+        let mut pace = interval(Duration::from_millis(150));
+        let mut line = client.number() << 32;
+        while client.goes_on() {
+            pace.tick().await;
+            line += 1;
+
+            let known = self.said.lock().last_key_value().map_or(0, |(key, _)| key + 1);
+            if let Ok(count) = room.type_draft(line).await
+                && count < known
+            {
+                return client.violates("a transient handler sees each answered write", format!("{count} of {known}"));
+            }
+            if let Ok(key) = room.say(line).await {
+                self.said.lock().insert(key, line);
+            }
+        }
+    }
+
+    async fn read(self: Arc<Self>, mut client: Client) {
+        let rooms = client.program::<Entities<Room>>();
+        let mut pace = interval(Duration::from_millis(100));
+        while client.goes_on() {
+            pace.tick().await;
+            let Ok(mut reader) = self.readers[client.random(0..READERS as u64) as usize].try_lock() else { continue };
+
+            let count = reader.lines.len() + client.random(1..100) as usize;
+            if let Ok(Err(fault)) = timeout(Duration::from_secs(5), reader.read(&rooms, count)).await {
+                return client.violates("each line arrives once and in order", fault);
+            }
+        }
+    }
+
+    async fn check(self: Arc<Self>, client: Client) -> Result<(), String> {
+        let rooms = client.program::<Entities<Room>>();
+        let transcript = rooms.entity(ROOM).transcript().await.map_err(|error| error.to_string())?;
+        let said = self.said.lock().clone();
+        if said.is_empty() || said.iter().any(|(key, line)| transcript.get(*key as usize) != Some(line)) {
+            return Err(format!("{said:?} was said, and the transcript is {transcript:?}"));
+        }
+
+        for reader in &self.readers {
+            let mut reader = reader.lock().await;
+            let reading = timeout(Duration::from_secs(60), reader.read(&rooms, transcript.len()));
+            reading.await.map_err(|_| "a reader does not catch up")??;
+            if reader.lines != transcript {
+                return Err(format!("a reader has {:?} of {transcript:?}", reader.lines));
+            }
+        }
+        Ok(())
+    }
+}
+
+#[test]
+fn readers_that_change_nodes_get_each_line_once_under_all_faults() {
+    Sim::new(3).durable().faults(Faults::with_disks()).run(0..repetitions(1, 30), Workload::add_to);
+}
+
+#[test]
+fn readers_get_each_line_once_over_slow_links_before_an_upgrade_is_finalized() {
+    let kinds = [FaultKind::SlowLink, FaultKind::Move, FaultKind::Split];
+    Sim::new(3).faults(kinds.into_iter().fold(Faults::none(), Faults::with)).run(0..repetitions(1, 30), |run| {
+        run.configure(|_, config| config.level_max(3));
+        Workload::add_to(run);
+    });
+}
