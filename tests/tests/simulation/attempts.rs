@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use casty::durable::RunId;
+use casty::durable::{RunId, RunState};
 use casty::prelude::*;
 use casty::testkit::sim::{Client, FaultKind, Faults, Scenario, Sim};
 use casty_tests::assistant::*;
@@ -13,6 +13,9 @@ use tokio::time::{interval, timeout};
 
 /// It is below the default `drain_timeout`, and long enough for several moves.
 const ATTEMPT_MS_MAX: u64 = 8_000;
+
+/// It is below the time that the simulator gives one check.
+const CHECK_WAIT: Duration = Duration::from_secs(25);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Wish {
@@ -45,6 +48,12 @@ impl Workload {
         run.setup(|client| async move { Ok(client.node().entities::<Assistant>("assistant").start().await?) });
         let workload = self.clone();
         run.client(move |client| workload.clone().ask(client));
+        if !self.is_orderly {
+            // The backoff of an attempt that has lost several nodes in a row is longer than one check may take.
+            for _ in 0..20 {
+                run.finally("the runs get time to finish", wait_for_runs);
+            }
+        }
         run.finally("each attempt has one result", move |client| self.clone().check(client));
     }
 
@@ -105,7 +114,7 @@ impl Workload {
     async fn check_run(&self, assistants: &Entities<Assistant>, asked: Asked) -> Result<(), BoxError> {
         let Asked { prompt, run, wish } = asked;
         let id = &*prompt.id.to_string();
-        let outcome = timeout(Duration::from_secs(300), assistants.outcome(id, run)).await??;
+        let outcome = timeout(CHECK_WAIT, assistants.outcome(id, run)).await??;
         let answers = assistants.entity(id).answers().await?;
         let tries = self.model.tries(prompt.id);
 
@@ -132,6 +141,18 @@ impl Workload {
         }
         Ok(())
     }
+}
+
+async fn wait_for_runs(client: Client) -> Result<(), String> {
+    let assistants = client.program::<Entities<Assistant>>();
+    let mut unfinished = assistants.runs::<Answer>().in_state(RunState::Open).in_state(RunState::Undoing);
+    let waiting = async {
+        while let Some(Ok(run)) = unfinished.next().await {
+            _ = assistants.outcome(run.entity, run.id).await;
+        }
+    };
+    _ = timeout(CHECK_WAIT, waiting).await;
+    Ok(())
 }
 
 #[test]
