@@ -28,6 +28,7 @@ async fn main() -> Result<(), BoxError> {
     node.backup("next-backup").await?;
     node.backup_cluster("whole-backup").await?;
     node.monitor().cluster().await;
+    node.hand_over().await;
     node.leave().await?;
     Ok(())
 }
