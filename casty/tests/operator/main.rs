@@ -25,6 +25,7 @@ mod s3_troubles;
 mod sections;
 mod sim;
 mod spellings;
+mod times;
 
 use std::fs;
 use std::path::PathBuf;

@@ -106,6 +106,11 @@ impl Mock {
     pub(crate) fn run(&self, arguments: &[&str]) -> Ran {
         self.command(arguments).output().unwrap().into()
     }
+
+    /// Runs a command whose arguments contain no spaces.
+    pub(crate) fn run_line(&self, line: &str) -> Ran {
+        self.run(&line.split(' ').collect::<Vec<_>>())
+    }
 }
 
 fn tls(folder: &Folder) -> Arc<ServerConfig> {

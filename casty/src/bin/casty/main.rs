@@ -12,6 +12,7 @@ mod output;
 mod place;
 mod recover;
 mod sim;
+mod times;
 
 use std::process::ExitCode;
 

@@ -13,6 +13,7 @@ use tokio::runtime::Runtime;
 
 use crate::archive::Reading;
 use crate::output::{count, note, say, show};
+use crate::times;
 
 /// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone. So has each point of an archive, which `--at` selects.
 ///
@@ -46,7 +47,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
     /// Restore the archive in FOLDER, or at `s3://BUCKET/FOLDER`, to a time with its zone, to the id of a point, or to `latest`
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["running", "cluster"])]
+    #[arg(long, value_name = "TIME|POINT", value_parser = times::point, conflicts_with_all = ["running", "cluster"])]
     at: Option<At>,
     #[command(flatten)]
     access: Access,

@@ -12,6 +12,7 @@ use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output::{say, show};
+use crate::times;
 
 /// The simulations to run.
 #[derive(Args, Clone, Debug)]
@@ -43,14 +44,14 @@ pub(crate) struct Options {
     /// The number of replicas of each group: 1, 3 or 5
     #[arg(long, default_value_t = 3, value_name = "NUMBER")]
     replicas: usize,
-    /// How long faults occur in each run, in simulated seconds
-    #[arg(long, default_value_t = 8, value_name = "SECONDS")]
+    /// How long faults occur in each run, in simulated time
+    #[arg(long, default_value = "8s", value_name = "DURATION", value_parser = times::seconds)]
     lasting: u64,
     /// Give nodes disks, and include failing disks and power failures of all nodes at once
     #[arg(long)]
     durable: bool,
     /// The real time after which a run counts as hanging [default: 80 seconds for each node, and more with longer faults]
-    #[arg(long, value_name = "SECONDS", conflicts_with = "seed")]
+    #[arg(long, value_name = "DURATION", value_parser = times::seconds, conflicts_with = "seed")]
     timeout: Option<u64>,
     /// With --seed: print only the report of a violation, or else the simulated milliseconds
     #[arg(long, hide = true, requires = "seed")]

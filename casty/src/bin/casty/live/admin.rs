@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
-use casty::config::parse::{self, ParseError, TokenForm};
+use casty::config::parse::{self, TokenForm};
 use clap::Args;
 use rustls::crypto::ring;
 use serde::Deserialize;
@@ -20,6 +20,7 @@ use ureq::{Agent, Body, RequestBuilder};
 use super::addresses::{Addresses, Fitness};
 use super::progress::Progress;
 use crate::output::{self, Exit, Failure, Text, print};
+use crate::times;
 
 /// The largest answer of a node that the commands read.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -51,16 +52,11 @@ pub(super) struct Access {
     #[arg(long, global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// How long one request may take [default: 15s]
-    #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = times::duration)]
     pub(super) timeout: Option<Duration>,
     /// Print JSON
     #[arg(long, global = true)]
     pub(super) json: bool,
-}
-
-/// Parses the duration of an option. A number without a unit means seconds.
-pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
-    text.parse().map(Duration::from_secs).or_else(|_| parse::duration(text))
 }
 
 pub(super) struct Admin {

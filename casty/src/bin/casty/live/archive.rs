@@ -10,12 +10,13 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::admin::{Access, Admin, duration};
+use super::admin::{Access, Admin};
 use super::put_back::written_id;
 use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
 use crate::output::{self, Exit, Failure, Text, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
+use crate::times;
 
 pub(super) const VERSIONS_STAY: &str = "The bucket of the archive may have versioning, and then KEEPS the bytes of deleted objects. \
     Delete its noncurrent versions, or let a rule of the bucket expire them.\n";
@@ -25,7 +26,7 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
     /// How long the node may take
-    #[arg(long, global = true, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    #[arg(long, global = true, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,
@@ -48,7 +49,7 @@ enum Action {
         #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder())]
         scratch: Option<PathBuf>,
         /// Read older objects only if the restore needs them, as in `--since 36h`. After a failed verification, all are read
-        #[arg(long, value_name = "TIME", value_parser = time)]
+        #[arg(long, aliases = ["from", "last"], value_name = "TIME", value_parser = times::past)]
         since: Option<SystemTime>,
         #[command(flatten)]
         reading: Reading,
@@ -64,11 +65,11 @@ enum Action {
         /// The name of the entity type
         #[arg(long = "type", value_name = "TYPE")]
         name: String,
-        /// A time with its zone, or the id of a point
-        #[arg(long, value_name = "TIME")]
+        /// Start at this time or restore point
+        #[arg(long = "since", visible_alias = "from", alias = "last", value_name = "TIME|POINT", value_parser = times::point)]
         from: At,
-        /// The same for the end [default: now]
-        #[arg(long, value_name = "TIME")]
+        /// End at this time or restore point [default: now]
+        #[arg(long = "until", visible_alias = "to", value_name = "TIME|POINT", value_parser = times::point)]
         to: Option<At>,
     },
     /// Delete old points of this cluster, or an earlier timeline, for good
@@ -76,8 +77,9 @@ enum Action {
         /// The id of a timeline whose cluster no longer runs
         #[arg(required_unless_present = "before")]
         timeline: Option<TimelineId>,
-        /// Keep only the base of this time or point, and all that follows it
-        #[arg(long, value_name = "TIME", conflicts_with = "timeline")]
+        /// Keep only what is needed to restore this moment and later ones: a time with its zone, such as
+        /// 2026-12-30T14:04Z, or the id of a restore point. Durations are not accepted
+        #[arg(long, value_name = "DATETIME|POINT", value_parser = times::absolute_point, conflicts_with = "timeline")]
         before: Option<At>,
         /// Do not ask. Without a terminal, the command needs this
         #[arg(long, short)]
@@ -115,13 +117,6 @@ pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Fa
         }
     }
     Ok(Exit::Ok)
-}
-
-fn time(text: &str) -> Result<SystemTime, &'static str> {
-    match text.parse() {
-        Ok(At::Time(time)) => Ok(time),
-        _ => Err("expected a duration, such as `36h`, or a time with its zone"),
-    }
 }
 
 fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {

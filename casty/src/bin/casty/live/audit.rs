@@ -1,14 +1,14 @@
 //! `casty audit` and `casty events`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
-use casty::archive::At;
 use clap::Args;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::admin::{Access, duration};
+use super::admin::{Access, Admin};
 use crate::output::{Exit, Failure, Text, count, count_of, note, or_empty, span, table, time};
+use crate::times::{self, TimeError};
 
 /// The number of ids that a line shows. `--json` has all.
 const SHOWN_IDS: usize = 3;
@@ -26,12 +26,12 @@ pub(crate) struct Options {
     /// List only the changes of this operator
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
-    /// List only the changes within a duration such as `2h`, or since a time such as `2026-12-30T14:04Z`
-    #[arg(long, value_name = "TIME", value_parser = since_ms)]
-    since: Option<u64>,
-    /// List only the entries with lower numbers
-    #[arg(long, value_name = "NUMBER")]
-    before: Option<u64>,
+    /// List only the changes since this time
+    #[arg(long, aliases = ["from", "last"], value_name = "TIME", value_parser = times::past_or_seconds)]
+    since: Option<SystemTime>,
+    /// List only the changes before this time, or before the entry with this number
+    #[arg(long, visible_alias = "until", alias = "to", value_name = "TIME|ENTRY", value_parser = Before::parse)]
+    before: Option<Before>,
     /// The largest number of entries to list
     #[arg(long, default_value_t = 100, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=1_000))]
     limit: u64,
@@ -45,13 +45,38 @@ pub(crate) struct Events {
     access: Access,
 }
 
-fn since_ms(text: &str) -> Result<u64, &'static str> {
-    let time = match (duration(text), text.parse()) {
-        (Ok(ago), _) => SystemTime::now().checked_sub(ago).unwrap_or(UNIX_EPOCH),
-        (_, Ok(At::Time(time))) => time,
-        _ => return Err("expected a duration such as `2h`, or a time with its zone such as `2026-12-30T14:04Z`"),
-    };
-    Ok(time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64))
+/// Where the list ends.
+#[derive(Clone, Copy, Debug)]
+enum Before {
+    Entry(u64),
+    Time(SystemTime),
+}
+
+impl Before {
+    fn parse(text: &str) -> Result<Self, TimeError> {
+        text.parse().map(Self::Entry).or_else(|_| times::past(text).map(Self::Time))
+    }
+
+    /// Returns the entry number at which the list ends. The admin service cannot look up a time, so this searches the log.
+    fn entry(self, admin: &Admin) -> Result<u64, Failure> {
+        let time_ms = match self {
+            Self::Entry(number) => return Ok(number),
+            Self::Time(time) => times::millis(time),
+        };
+
+        let mut before = u64::MAX;
+        loop {
+            let page: Changes = admin.get("audit", &[("before", &before.to_string()), ("limit", "1000")])?.value;
+            if let Some(entry) = page.entries.iter().find(|entry| entry.time_ms < time_ms) {
+                return Ok(entry.number.saturating_add(1));
+            }
+            match page.next {
+                Some(next) if next < before => before = next,
+                Some(_) => return Err(admin.strange("it repeats a page of the audit log")),
+                None => return Ok(0),
+            }
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -148,15 +173,17 @@ impl Changes {
 
 pub(super) fn list(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
+    let before = options.before.map(|before| admin.with_progress(|| before.entry(&admin))).transpose()?;
     let filters = [
         ("type", options.entity_type.clone()),
         ("id", options.id.clone()),
         ("by", options.by.clone()),
-        ("since_ms", options.since.map(|since| since.to_string())),
-        ("before", options.before.map(|before| before.to_string())),
+        ("since_ms", options.since.map(|since| times::millis(since).to_string())),
+        ("before", before.map(|before| before.to_string())),
         ("limit", Some(options.limit.to_string())),
     ];
     let query: Vec<_> = filters.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))).collect();
+
     let answer = admin.with_progress(|| admin.get::<Changes>("audit", &query))?;
     let changes = &answer.value;
     admin.print(&answer.json, changes.describe())?;

@@ -9,8 +9,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::admin::{Access, Admin, duration};
+use super::admin::{Access, Admin};
 use crate::output::{Exit, Failure, Text, count, or_empty};
+use crate::times;
 
 /// The number of handlers beyond which a list of them is shortened.
 const LISTED: usize = 8;
@@ -50,7 +51,7 @@ struct Start {
 #[derive(Args, Clone, Debug)]
 struct Check {
     /// How long the canary has to lead, counted from `start`
-    #[arg(long = "for", value_name = "TIME", value_parser = duration, default_value = "30s")]
+    #[arg(long = "for", value_name = "DURATION", value_parser = times::duration, default_value = "30s")]
     time: Duration,
     /// How many of its handlers have to change their entity
     #[arg(long, value_name = "N", default_value_t = 20)]
@@ -59,7 +60,7 @@ struct Check {
     #[arg(long, value_name = "N", default_value_t = 0)]
     allow: u64,
     /// How long to wait for a verdict. Default: five minutes more than `--for`
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
 }
 

@@ -12,9 +12,10 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 use tempfile::NamedTempFile;
 
-use super::admin::{Access, Admin, duration, exit_of};
+use super::admin::{Access, Admin, exit_of};
 use super::parts::TRANSFER_LINE_BYTES_MAX;
 use crate::output::{self, Exit, Failure, Text, count, count_of, note};
+use crate::times;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -30,14 +31,14 @@ pub(crate) struct Options {
     /// Read the backup with this name in `http.backup_dir` of the node, so that all entities are of one moment
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
-    /// Read the archive at a time with its zone, at the id of a point, or at `latest`
-    #[arg(long, value_name = "TIME", conflicts_with = "backup")]
+    /// Read the archive at this time or restore point
+    #[arg(long, value_name = "TIME|POINT", value_parser = times::point, conflicts_with = "backup")]
     at: Option<At>,
     /// Write to this file instead of stdout. Until the export is complete, the lines are in FILE.incomplete
     #[arg(long, short, value_name = "FILE", value_parser = crate::place::file_or_stdout())]
     out: Option<PathBuf>,
     /// How long the export may take
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,

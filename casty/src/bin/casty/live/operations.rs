@@ -10,17 +10,18 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::admin::{Access, Admin, duration};
+use super::admin::{Access, Admin};
 use super::download;
 use super::report::{CLUSTER, Cluster};
 use crate::output::{Exit, Failure, Text, count, note};
+use crate::times;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Leave {
     /// The id of the node
     node: String,
     /// How long to wait for the end. The node continues to leave after that
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,
@@ -31,7 +32,7 @@ pub(crate) struct Remove {
     /// The id of the node
     node: String,
     /// How long to wait for the end. The removal continues after that
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,
@@ -54,7 +55,7 @@ pub(crate) struct Backup {
     #[arg(long, value_name = "NUMBER", requires = "into")]
     keep: Option<NonZeroUsize>,
     /// How long to wait for the end. The backup continues after that
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,

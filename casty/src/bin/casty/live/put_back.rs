@@ -12,10 +12,11 @@ use clap::{ArgGroup, Args};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::admin::{Access, Admin, duration};
+use super::admin::{Access, Admin};
 use super::repair::{self, Target};
 use super::{diff, input};
 use crate::output::{self, Exit, Failure, Text, confirm, count, count_of, need_terminal, note, print};
+use crate::times;
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("entities").required(true), group = ArgGroup::new("source").required(true))]
@@ -32,8 +33,8 @@ pub(crate) struct Options {
     /// All entities of the type
     #[arg(long, group = "entities", conflicts_with = "backup")]
     all: bool,
-    /// Read the archive at a time with its zone, or at the id of a point
-    #[arg(long, value_name = "TIME", group = "source")]
+    /// Read the archive at this time or restore point
+    #[arg(long, value_name = "TIME|POINT", value_parser = times::point, group = "source")]
     at: Option<At>,
     /// Read the backup with this name in `http.backup_dir` of the node
     #[arg(long, value_name = "NAME", group = "source")]
@@ -45,7 +46,7 @@ pub(crate) struct Options {
     #[arg(long, short)]
     yes: bool,
     /// How long the node may take with `--at`
-    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
     access: Access,

@@ -6,9 +6,10 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 
-use super::admin::{Access, Admin, duration};
+use super::admin::{Access, Admin};
 use super::report::{Backup, CLUSTER, Cluster, Group, LastBackup, Node, Stop};
 use crate::output::{Exit, Failure, count, or_empty, span, table};
+use crate::times;
 
 /// The number of nodes, findings and types beyond which `status` shortens their lists.
 const ROWS: usize = 12;
@@ -16,7 +17,7 @@ const ROWS: usize = 12;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     /// Wait this long for the status `ok`, such as 60s
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
     /// List all nodes, findings, types and groups
     #[arg(long)]
@@ -34,7 +35,7 @@ pub(crate) struct CanStop {
     #[arg(long, conflicts_with_all = ["node", "wait"])]
     order: bool,
     /// Wait this long until the node may stop, such as 5m
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
     #[command(flatten)]
     access: Access,

@@ -8,8 +8,9 @@ use indicatif::{HumanBytes, HumanCount};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::admin::{Access, duration};
+use super::admin::Access;
 use crate::output::{Exit, Failure, Text, latency, note, or_empty, table};
+use crate::times;
 
 /// The most rows of `casty chart`. Each sums several samples if there are more.
 const CHART_ROWS: usize = 30;
@@ -33,9 +34,9 @@ pub(crate) struct Top {
 pub(crate) struct Chart {
     /// The id of a node, which may have stopped
     node: Option<String>,
-    /// How far to look back
-    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
-    last: Duration,
+    /// Start at this time
+    #[arg(long, visible_alias = "last", alias = "from", value_name = "TIME", default_value = "1h", value_parser = times::past_or_seconds)]
+    since: SystemTime,
     #[command(flatten)]
     access: Access,
 }
@@ -178,8 +179,7 @@ struct Sample {
 
 pub(super) fn chart(options: &Chart) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let after_ms = now.saturating_sub(options.last).as_millis().to_string();
+    let after_ms = times::millis(options.since).to_string();
     let mut query = vec![("after_ms", after_ms.as_str())];
     query.extend(options.node.as_deref().map(|node| ("node", node)));
     let answer = admin.with_progress(|| admin.get::<Samples>("chart", &query))?;
