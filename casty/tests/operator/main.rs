@@ -13,6 +13,7 @@ mod fixtures;
 mod keys;
 mod mirror;
 mod mock;
+mod names;
 #[path = "../../../tests/src/open_files.rs"]
 mod open_files;
 mod pipes;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::admin::{Access, Admin};
+use super::names::{Scope, ScopeArgs};
 use super::put_back::written_id;
 use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
@@ -62,9 +63,11 @@ enum Action {
     },
     /// List the entities that were written between two times: the id, the writes, the first and last point, and `deleted`
     Written {
-        /// The name of the entity type
-        #[arg(long = "type", value_name = "TYPE")]
-        name: String,
+        #[command(flatten)]
+        scope: ScopeArgs,
+        /// The entity type, as an option
+        #[arg(long = "type", value_name = "TYPE", required_unless_present = "name")]
+        entity_type: Option<String>,
         /// Start at this time or restore point
         #[arg(long = "since", visible_alias = "from", alias = "last", value_name = "TIME|POINT", value_parser = times::point)]
         from: At,
@@ -108,7 +111,11 @@ pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Fa
                 format!("The archive has the point {}{}.\n", answer.value, if *base { ", with a base" } else { "" }),
             )?;
         }
-        Action::Written { name, from, to } => written(&access.admin()?, name, *from, to.unwrap_or(At::Latest), *wait)?,
+        Action::Written { scope, entity_type, from, to } => {
+            let admin = access.admin()?;
+            let scope = scope.resolve(&admin, entity_type.as_deref(), None)?;
+            written(&admin, &scope, *from, to.unwrap_or(At::Latest), *wait)?;
+        }
         Action::Drop { timeline, before, yes } => drop_points(&access.admin()?, *timeline, *before, *yes, *wait)?,
         Action::Retire => {
             let admin = access.admin()?;
@@ -242,7 +249,7 @@ fn lost_beginning(status: &report::Archive, verified: &Verification) -> Option<P
     beginnings.find(|id| *id <= verified.point.id && !is_restored(id))
 }
 
-fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Result<(), Failure> {
+fn written(admin: &Admin, scope: &Scope, from: At, to: At, wait: Duration) -> Result<(), Failure> {
     #[derive(Deserialize)]
     #[serde(rename_all = "lowercase")]
     enum Line {
@@ -250,14 +257,18 @@ fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Resul
         End { after: Point, through: Point },
     }
 
+    let name = scope.entity_type.as_deref().unwrap_or_default();
     let _progress = admin.progress();
     let mut answer = admin.download(
         "archive/written",
         Some(&[("type", name), ("from", &from.to_string()), ("to", &to.to_string())]),
         wait,
     )?;
-    for entities in 0.. {
+
+    let mut entities = 0;
+    loop {
         let text = match admin.next_line(&mut answer)?.value {
+            Line::Entity(entity) if scope.id.as_ref().is_some_and(|id| *id != entity.id) => continue,
             Line::Entity(entity) if admin.prints_json => output::json(&json!(entity).to_string(), false),
             Line::Entity(WrittenEntity { id, writes, first, last, is_deleted, .. }) => {
                 let [first, last] = [first, last].map(|point| At::Time(point.time()));
@@ -271,6 +282,7 @@ fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Resul
                 break;
             }
         };
+        entities += 1;
         if !print(text + "\n")? {
             break;
         }

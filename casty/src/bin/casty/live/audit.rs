@@ -6,7 +6,9 @@ use clap::Args;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::ListWord;
 use super::admin::{Access, Admin};
+use super::names::ScopeArgs;
 use crate::output::{Exit, Failure, Text, count, count_of, note, or_empty, span, table, time};
 use crate::times::{self, TimeError};
 
@@ -17,11 +19,16 @@ const DAY_MS: u64 = 86_400_000;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
+    #[command(flatten)]
+    scope: ScopeArgs,
+    // The id in `casty audit list TYPE ID`.
+    #[arg(hide = true, allow_negative_numbers = true)]
+    third_word: Option<String>,
     /// List only the changes of this entity type
     #[arg(long = "type", value_name = "TYPE")]
     entity_type: Option<String>,
     /// List only the changes that have reached an entity with this id, or may have
-    #[arg(long, allow_hyphen_values = true)]
+    #[arg(long = "id", id = "of_id", value_name = "ID", allow_hyphen_values = true)]
     id: Option<String>,
     /// List only the changes of this operator
     #[arg(long, value_name = "NAME")]
@@ -41,6 +48,8 @@ pub(crate) struct Options {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Events {
+    #[command(flatten)]
+    list: ListWord,
     #[command(flatten)]
     access: Access,
 }
@@ -172,11 +181,18 @@ impl Changes {
 }
 
 pub(super) fn list(options: &Options) -> Result<Exit, Failure> {
+    let scope = match (options.scope.name.as_deref(), &options.third_word) {
+        (Some("list"), id) => ScopeArgs { name: options.scope.id.clone(), id: id.clone() },
+        (_, None) => options.scope.clone(),
+        (_, Some(_)) => return Err(Exit::Usage.because("cannot use three arguments; give `TYPE/ID` or `TYPE ID`")),
+    };
+
     let admin = options.access.admin()?;
+    let scope = scope.resolve(&admin, options.entity_type.as_deref(), options.id.as_deref())?;
     let before = options.before.map(|before| admin.with_progress(|| before.entry(&admin))).transpose()?;
     let filters = [
-        ("type", options.entity_type.clone()),
-        ("id", options.id.clone()),
+        ("type", scope.entity_type),
+        ("id", scope.id),
         ("by", options.by.clone()),
         ("since_ms", options.since.map(|since| times::millis(since).to_string())),
         ("before", before.map(|before| before.to_string())),

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 use super::admin::Access;
 use super::audit::Changes;
 use super::flows::{Run, relative};
+use super::names::{EntityArgs, EntityName};
 use super::stuck::Stuck;
 use crate::output::{self, Exit, Failure, Text, count, note, or_empty, print, span, table};
 
@@ -23,6 +24,9 @@ pub(crate) struct List {
     /// The name of the entity type
     #[arg(value_name = "TYPE")]
     name: String,
+    // The type in `casty entities list TYPE`. On its own, `list` is the name of a type.
+    #[arg(hide = true)]
+    after_list: Option<String>,
     /// List only the ids that start with this text
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     prefix: Option<String>,
@@ -41,12 +45,8 @@ pub(crate) struct List {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Show {
-    /// The name of the entity type
-    #[arg(value_name = "TYPE")]
-    name: String,
-    /// The id of the entity
-    #[arg(allow_negative_numbers = true)]
-    id: String,
+    #[command(flatten)]
+    entity: EntityArgs,
     #[command(flatten)]
     access: Access,
 }
@@ -59,6 +59,15 @@ struct Page {
 
 /// Prints each page when it arrives, so the number of ids does not matter.
 pub(super) fn list(options: &List) -> Result<Exit, Failure> {
+    let name = match &options.after_list {
+        None => &options.name,
+        Some(name) if options.name == "list" => name,
+        Some(_) => {
+            return Err(Exit::Usage
+                .because("cannot list several types; give one, or use `casty entity TYPE ID` to show an entity"));
+        }
+    };
+
     let admin = options.access.admin()?;
     let progress = admin.progress();
     let limit = if options.all { u64::MAX } else { options.limit };
@@ -67,7 +76,7 @@ pub(super) fn list(options: &List) -> Result<Exit, Failure> {
     let mut text = String::from(if admin.prints_json { "{\"ids\":[" } else { "" });
     loop {
         let size = (limit - listed).min(PAGE).to_string();
-        let mut query = vec![("type", options.name.as_str()), ("limit", &size)];
+        let mut query = vec![("type", name.as_str()), ("limit", &size)];
         query.extend(options.prefix.as_deref().map(|prefix| ("prefix", prefix)));
         query.extend(after.as_deref().map(|after| ("after", after)));
         let Page { ids, next } = admin.get("entities", &query)?.value;
@@ -154,8 +163,8 @@ struct Reminder {
 
 pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
-    let answer =
-        admin.with_progress(|| admin.get::<Entity>("entity", &[("type", &options.name), ("id", &options.id)]))?;
+    let EntityName { entity_type, id } = options.entity.resolve(&admin)?;
+    let answer = admin.with_progress(|| admin.get::<Entity>("entity", &[("type", &entity_type), ("id", &id)]))?;
     let entity = &answer.value;
     let stuck = |title: &str, stuck: &[Stuck]| {
         let items: String = stuck.iter().map(|stuck| stuck.describe(entity.read_ms)).collect();

@@ -8,7 +8,8 @@ use serde_json::json;
 
 use super::admin::Access;
 use super::archive::VERSIONS_STAY;
-use super::repair::{Target, UNDOS};
+use super::names::{EntityArgs, EntityName};
+use super::repair::UNDOS;
 use crate::output::{self, Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
 
 /// The default timeout. Both commands may read all data of the cluster.
@@ -17,7 +18,10 @@ const TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Erase {
     #[command(flatten)]
-    target: Target,
+    entity: EntityArgs,
+    /// Do not ask. Without a terminal, the command needs this
+    #[arg(long, short)]
+    yes: bool,
     /// Also search the data of all entities for this text, such as an email address. Can be repeated
     #[arg(long = "text", value_name = "TEXT")]
     texts: Vec<String>,
@@ -44,11 +48,11 @@ struct Remains {
 }
 
 impl Remains {
-    fn until(&self, target: &Target, is_deleted: bool) -> String {
+    fn until(&self, entity: &EntityName, is_deleted: bool) -> String {
         if let Some(until_ms) = self.until_ms {
             return time(until_ms);
         }
-        let is_own = self.r#type.0 == target.name && self.id.as_ref().is_some_and(|id| id.0 == target.id);
+        let is_own = self.r#type.0 == entity.entity_type && self.id.as_ref().is_some_and(|id| id.0 == entity.id);
         let until = match self.kind.0.as_str() {
             "map" if is_own && is_deleted => "the leader has removed the entries",
             "state" | "map" | "index" | "reminder" => "this entity is changed or erased",
@@ -68,7 +72,7 @@ fn time(milliseconds: u64) -> String {
     output::time(milliseconds.saturating_add(999))
 }
 
-pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<Exit, Failure> {
+pub(super) fn erase(Erase { entity, yes, texts, dry_run, access }: &Erase) -> Result<Exit, Failure> {
     #[derive(Deserialize)]
     struct Erased {
         remains: Vec<Remains>,
@@ -77,12 +81,12 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
     }
 
     let admin = access.admin()?;
-    let entity = target.describe();
-    if !target.yes && !dry_run {
+    let entity = entity.resolve(&admin)?;
+    if !yes && !dry_run {
         need_terminal()?;
         confirm(format_args!("This deletes {entity} for good, and its id in the audit record.\n{UNDOS}\nErase it?"))?;
     }
-    let body = json!({ "type": target.name, "id": target.id, "texts": texts, "dry_run": dry_run });
+    let body = json!({ "type": entity.entity_type, "id": entity.id, "texts": texts, "dry_run": dry_run });
     let answer = admin.post_slow::<Erased>("erase", &body, access.timeout.unwrap_or(TIMEOUT))?;
     let remains = &answer.value.remains;
     let versions = if answer.value.may_keep_versions { VERSIONS_STAY } else { "" };
@@ -97,7 +101,7 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
     }
     let rows = remains.iter().map(|it| {
         let kind = it.kind.to_string().replace('_', " ");
-        [kind, it.r#type.to_string(), or_empty(it.id.as_ref()), it.rows.to_string(), it.until(target, !dry_run)]
+        [kind, it.r#type.to_string(), or_empty(it.id.as_ref()), it.rows.to_string(), it.until(&entity, !dry_run)]
     });
     let rows = table(["LEFT", "TYPE", "ID", ">ROWS", "UNTIL"], rows);
     let next = match remains.iter().filter_map(|it| it.until_ms).max() {

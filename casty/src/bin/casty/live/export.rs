@@ -13,16 +13,17 @@ use serde_json::value::RawValue;
 use tempfile::NamedTempFile;
 
 use super::admin::{Access, Admin, exit_of};
+use super::names;
 use super::parts::TRANSFER_LINE_BYTES_MAX;
 use crate::output::{self, Exit, Failure, Text, count, count_of, note};
 use crate::times;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The name of the entity type
-    #[arg(value_name = "TYPE", required_unless_present = "all")]
+    /// An entity type, or one entity such as account/ann
+    #[arg(value_name = "TYPE[/ID]", required_unless_present = "all")]
     name: Option<String>,
-    /// The id of one entity
+    /// The entity's id, as a separate argument
     #[arg(allow_negative_numbers = true)]
     id: Option<String>,
     /// Export all types whose values the program shows
@@ -68,10 +69,7 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
     let out = options.out.as_deref().filter(|path| path.as_os_str() != "-");
     let mut file = out.map(create_beside).transpose()?;
-    let at = options.at.map(String::from);
-    let arguments = [("type", &options.name), ("id", &options.id), ("backup", &options.backup), ("at", &at)];
-    let query: Vec<_> = arguments.into_iter().filter_map(|(key, value)| Some((key, value.as_deref()?))).collect();
-    let mut answer = admin.with_progress(|| admin.download("export", Some(&query), options.wait))?;
+    let mut answer = start(&admin, options)?;
     let end = match &mut file {
         Some(file) => copy(&admin, &mut answer, file.as_file_mut(), false)?,
         None => copy(&admin, &mut answer, &mut io::stdout().lock(), io::stdout().is_terminal())?,
@@ -97,6 +95,28 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     }
     warn(&summary);
     Ok(if summary.failed == 0 { Exit::Ok } else { Exit::Refused })
+}
+
+/// Requests the export, and returns the node's answer.
+fn start(admin: &Admin, options: &Options) -> Result<impl BufRead + use<>, Failure> {
+    let at = options.at.map(String::from);
+    let request = |entity_type: Option<&str>, id: Option<&str>| {
+        let arguments =
+            [("type", entity_type), ("id", id), ("backup", options.backup.as_deref()), ("at", at.as_deref())];
+        let query: Vec<_> = arguments.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        admin.with_progress(|| admin.download("export", Some(&query), options.wait))
+    };
+
+    // The name is tried as a type first, because a token that may only export cannot look up the types.
+    let failure = match request(options.name.as_deref(), options.id.as_deref()) {
+        Err(failure) if failure.exit == Exit::Refused && options.id.is_none() => failure,
+        result => return result,
+    };
+    match names::split(admin, options.name.as_deref().unwrap_or_default(), None) {
+        Ok((entity_type, Some(id))) => request(Some(entity_type), Some(id)),
+        Ok((_, None)) => Err(failure),
+        Err(lookup) => Err(Failure { exit: failure.exit, text: format!("{}\n{}", failure.text, lookup.text) }),
+    }
 }
 
 /// Creates a file that only its owner can read, and that can take the place of `path`.

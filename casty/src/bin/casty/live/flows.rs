@@ -3,11 +3,14 @@
 use clap::Args;
 use serde::Deserialize;
 
+use super::ListWord;
 use super::admin::Access;
 use crate::output::{Exit, Failure, Text, note, now_ms, or_empty, span, table};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
+    #[command(flatten)]
+    list: ListWord,
     #[command(flatten)]
     access: Access,
 }

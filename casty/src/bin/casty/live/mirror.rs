@@ -34,6 +34,8 @@ pub(crate) struct Options {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
+    /// List the mirrors with their state and lag (the default)
+    List,
     /// Print the SQL that gives the sink the views of this node's program, as in `casty mirror views reports | psql`
     Views(Named),
     /// Wait until the sink has all earlier writes. Here `--timeout` limits the whole wait, and is 24h by default
@@ -65,7 +67,7 @@ pub(super) fn run(Options { action, access }: &Options) -> Result<Exit, Failure>
     let admin = access.admin()?;
     let order_timeout = access.timeout.unwrap_or(ORDER_TIMEOUT);
     match action {
-        None => list(&admin),
+        None | Some(Action::List) => list(&admin),
         Some(Action::Views(Named { name })) => views(&admin, name),
         Some(Action::Wait(Named { name })) => wait(&admin, name, access.timeout.unwrap_or(WAIT_TIMEOUT)),
         Some(Action::Refused(Named { name })) => refused(&admin, name, order_timeout),

@@ -14,6 +14,7 @@ mod flows;
 mod import;
 mod input;
 mod mirror;
+mod names;
 mod operations;
 mod parts;
 mod pause;
@@ -28,13 +29,20 @@ mod stranded;
 mod stuck;
 mod traffic;
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 
 pub(crate) use self::progress::Progress;
 use crate::output::{Exit, Failure};
 
 const EXIT_CODES: &str =
     "Exit codes: 0 ok, 1 degraded or refused, 2 wrong usage, 3 unavailable, 4 unknown or no answer";
+
+// Lets a command without subcommands accept `list`, like `casty archive list`.
+#[derive(Args, Clone, Debug)]
+struct ListWord {
+    #[arg(hide = true, value_parser = ["list"])]
+    list: Option<String>,
+}
 
 #[derive(Subcommand)]
 pub(crate) enum Command {

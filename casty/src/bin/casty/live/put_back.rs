@@ -13,18 +13,18 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::admin::{Access, Admin};
-use super::repair::{self, Target};
-use super::{diff, input};
+use super::names::EntityName;
+use super::{diff, input, repair};
 use crate::output::{self, Exit, Failure, Text, confirm, count, count_of, need_terminal, note, print};
 use crate::times;
 
 #[derive(Args, Clone, Debug)]
-#[command(group = ArgGroup::new("entities").required(true), group = ArgGroup::new("source").required(true))]
+#[command(group = ArgGroup::new("entities"), group = ArgGroup::new("source").required(true))]
 pub(crate) struct Options {
-    /// The name of the entity type
-    #[arg(value_name = "TYPE")]
+    /// The entity, such as account/ann, or its type if an id, `--ids` or `--all` follows
+    #[arg(value_name = "TYPE[/ID]")]
     name: String,
-    /// The id of one entity
+    /// The entity's id, as a separate argument
     #[arg(allow_negative_numbers = true, group = "entities")]
     id: Option<String>,
     /// A file with an id on each line, such as the output of `casty archive written`, or `-` for stdin
@@ -78,16 +78,28 @@ struct Told {
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let Options { name, id, backup, dry_run, yes, access, .. } = options;
-    let Some(mut at) = options.at else {
-        let target = Target { name: name.clone(), id: id.clone().unwrap_or_default(), yes: *yes };
-        return repair::put_back(&target, backup.as_deref().unwrap_or_default(), *dry_run, access);
-    };
     let admin = access.admin()?;
-    let ids = options.ids.as_deref().map_or_else(|| Ok(id.iter().cloned().collect()), read_ids)?;
+    // With `--ids` or `--all`, the name is never split, so that `account/ann --all` cannot reach all accounts.
+    let (entity_type, ids) = if let Some(file) = &options.ids {
+        (name.clone(), read_ids(file)?)
+    } else if options.all {
+        (name.clone(), Vec::new())
+    } else if id.is_none() && !name.contains('/') {
+        return Err(Exit::Usage
+            .because("cannot tell which entities are meant; give `TYPE/ID`, or add an id, `--ids` or `--all`"));
+    } else {
+        let entity = EntityName::resolve(&admin, name, id.as_deref())?;
+        if let Some(backup) = backup {
+            return repair::put_back(&admin, &entity, backup, *dry_run, *yes);
+        }
+        (entity.entity_type, vec![entity.id])
+    };
+
+    let mut at = options.at.ok_or_else(|| Exit::Usage.because("cannot read the archive without a time; add `--at`"))?;
     let ids: String = ids.iter().map(|id| format!("{}\n", json!(id))).collect();
     if !dry_run && !yes {
         need_terminal()?;
-        let checked = options.ask(&admin, at, &ids, true)?;
+        let checked = options.ask(&admin, &entity_type, at, &ids, true)?;
         if checked.changed == 0 {
             return Ok(Exit::Ok);
         }
@@ -95,14 +107,14 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
         // A time may mean a later point by now.
         at = checked.point.map_or(at, At::from);
     }
-    options.ask(&admin, at, &ids, *dry_run).map(|_| Exit::Ok)
+    options.ask(&admin, &entity_type, at, &ids, *dry_run).map(|_| Exit::Ok)
 }
 
 impl Options {
     /// Makes one request, and prints its answer.
-    fn ask(&self, admin: &Admin, at: At, ids: &str, is_dry: bool) -> Result<Told, Failure> {
+    fn ask(&self, admin: &Admin, entity_type: &str, at: At, ids: &str, is_dry: bool) -> Result<Told, Failure> {
         let query = [
-            ("type", &*self.name),
+            ("type", entity_type),
             ("at", &at.to_string()),
             ("all", &self.all.to_string()),
             ("dry_run", &is_dry.to_string()),
@@ -116,7 +128,7 @@ impl Options {
                     note("some of the entities may be put back already");
                 }
             })?;
-            let text = told.take(&line.value, &Text(self.name.clone()), is_dry);
+            let text = told.take(&line.value, &Text(entity_type.to_owned()), is_dry);
             // A reader of stdout that has had enough must not end the change.
             print(if admin.prints_json { output::json(&line.json, false) + "\n" } else { text })?;
             match line.value {

@@ -5,40 +5,31 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::admin::Access;
+use super::admin::{Access, Admin};
 use super::diff;
+use super::names::{EntityArgs, EntityName};
 use crate::output::{Exit, Failure, Text, confirm, need_terminal};
-
-#[derive(Args, Clone, Debug)]
-pub(super) struct Target {
-    /// The name of the entity type
-    #[arg(value_name = "TYPE")]
-    pub(super) name: String,
-    /// The id of the entity
-    #[arg(allow_negative_numbers = true)]
-    pub(super) id: String,
-    /// Do not ask. Without a terminal, the command needs this
-    #[arg(long, short)]
-    pub(super) yes: bool,
-}
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Delete {
     #[command(flatten)]
-    target: Target,
+    entity: EntityArgs,
+    /// Do not ask. Without a terminal, the command needs this
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     access: Access,
 }
 
-impl Target {
-    pub(super) fn describe(&self) -> String {
-        format!("{} {}", Text(self.name.clone()), Text(self.id.clone()))
-    }
-}
-
 const NOT_PUT_BACK: &str = "Its reminders, posts and flows";
 
-pub(super) fn put_back(target: &Target, backup: &str, dry_run: bool, access: &Access) -> Result<Exit, Failure> {
+pub(super) fn put_back(
+    admin: &Admin,
+    entity: &EntityName,
+    backup: &str,
+    dry_run: bool,
+    yes: bool,
+) -> Result<Exit, Failure> {
     #[derive(Deserialize)]
     struct Checked {
         diffs: Vec<EntityDiff>,
@@ -49,9 +40,7 @@ pub(super) fn put_back(target: &Target, backup: &str, dry_run: bool, access: &Ac
         fields: Vec<Text>,
     }
 
-    let admin = access.admin()?;
-    let entity = target.describe();
-    let body = json!({ "type": target.name, "id": target.id, "backup": backup });
+    let body = json!({ "type": entity.entity_type, "id": entity.id, "backup": backup });
     let unchanged = format!("{entity} already has its value from the backup.\n");
     let check = || {
         let mut body = body.clone();
@@ -65,7 +54,7 @@ pub(super) fn put_back(target: &Target, backup: &str, dry_run: bool, access: &Ac
         admin.print(&json, format!("{diff}{NOT_PUT_BACK} would not be put back.\nNothing was changed.\n"))?;
         return Ok(Exit::Ok);
     }
-    if !target.yes {
+    if !yes {
         need_terminal()?;
         let diff = match check() {
             Ok((_, diff)) => diff,
@@ -120,16 +109,16 @@ impl Deleted {
     }
 }
 
-pub(super) fn delete(Delete { target, access }: &Delete) -> Result<Exit, Failure> {
+pub(super) fn delete(Delete { entity, yes, access }: &Delete) -> Result<Exit, Failure> {
     let admin = access.admin()?;
-    let entity = target.describe();
-    if !target.yes {
+    let entity = entity.resolve(&admin)?;
+    if !yes {
         need_terminal()?;
         confirm(format_args!("This deletes {entity} for good, with its maps and reminders.\n{UNDOS}\nDelete it?"))?;
     }
-    let body = json!({ "type": target.name, "id": target.id });
+    let body = json!({ "type": entity.entity_type, "id": entity.id });
     let deleted = admin.with_progress(|| admin.post::<Deleted>("delete", &body))?.value;
-    let json = json!({ "type": target.name, "id": target.id, "state": "deleted", "reminders": deleted.reminders, "flows": deleted.flows });
+    let json = json!({ "type": entity.entity_type, "id": entity.id, "state": "deleted", "reminders": deleted.reminders, "flows": deleted.flows });
     admin.print(&json.to_string(), format!("{entity} is deleted.\n{}", deleted.describe()))?;
     Ok(Exit::Ok)
 }

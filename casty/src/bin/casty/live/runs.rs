@@ -9,11 +9,15 @@ use serde_json::value::RawValue;
 
 use super::admin::{Access, Admin, Answer};
 use super::flows::relative;
+use super::names::{EntityName, Scope, ScopeArgs};
 use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, now_ms, or_empty, span, table};
 
 /// How many runs one request lists, and how many it cancels.
 const PAGE_RUNS: usize = 1_000;
 const CANCELS_AT_ONCE: usize = 200;
+
+/// How many runs are listed without `--limit`.
+const LISTED_RUNS: u32 = 100;
 
 /// How many runs a question or a result names.
 const NAMED_RUNS: usize = 20;
@@ -23,10 +27,9 @@ pub(crate) struct Options {
     #[command(subcommand)]
     action: Option<Action>,
     #[command(flatten)]
+    listing: Listing,
+    #[command(flatten)]
     filter: Filter,
-    /// The most runs to list
-    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
-    limit: u32,
     /// Count the runs that the program with this contract could not continue, and exit with 1 if there are any
     #[arg(long, value_name = "CONTRACT")]
     against: Option<PathBuf>,
@@ -34,35 +37,45 @@ pub(crate) struct Options {
     access: Access,
 }
 
+#[derive(Args, Clone, Debug)]
+struct Listing {
+    #[command(flatten)]
+    scope: ScopeArgs,
+    /// The maximum number of runs to list [default: 100]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    limit: Option<u32>,
+}
+
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 struct Filter {
-    /// Take only the runs of this entity type
+    /// Select only the runs of this entity type
     #[arg(long = "type", id = "of_type", value_name = "TYPE", global = true)]
     entity_type: Option<String>,
-    /// Take only the runs of this entity
+    /// Select only the runs of this entity
     #[arg(long = "id", id = "of_id", value_name = "ID", global = true, requires = "of_type")]
     id: Option<String>,
-    /// Take only the runs of this flow: the name of its method or of its message
+    /// Select only the runs of this flow: the name of its method or of its message
     #[arg(long, global = true)]
     flow: Option<String>,
-    /// Take only the runs at this step
+    /// Select only the runs at this step
     #[arg(long, global = true)]
     step: Option<String>,
-    /// Take only the runs in these states
+    /// Select only the runs in these states. As in the HTTP API, `running` covers queued, open and undoing
     #[arg(long, alias = "outcome", global = true, value_delimiter = ',',
-        value_parser = ["queued", "open", "undoing", "succeeded", "failed", "cancelled"])]
+        value_parser = ["running", "queued", "open", "undoing", "succeeded", "failed", "cancelled"])]
     state: Vec<String>,
 }
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
+    /// List runs (the default)
+    List(Listing),
     /// Show the steps and the undos of a run
-    Show(Target),
+    Show(TargetArgs),
     /// Cancel one run, or all that the filters name. Each run makes its undos
     Cancel {
-        /// The type and the id of an entity, and its run
-        #[arg(value_names = ["TYPE", "ID", "RUN"], num_args = 3)]
-        target: Vec<String>,
+        #[command(flatten)]
+        target: TargetArgs,
         /// Also end runs after a step without an undo. The effects of such steps stay
         #[arg(long)]
         force: bool,
@@ -73,7 +86,7 @@ enum Action {
     /// Pass the undo or the unanswered call that keeps a run from ending. The effect of its step stays
     Skip {
         #[command(flatten)]
-        target: Target,
+        target: TargetArgs,
         /// Do not ask
         #[arg(long, short)]
         yes: bool,
@@ -81,15 +94,38 @@ enum Action {
 }
 
 #[derive(Args, Clone, Debug)]
+struct TargetArgs {
+    /// The entity as TYPE/ID or TYPE ID, followed by the run's id from `casty runs`
+    #[arg(value_name = "TYPE/ID RUN", allow_negative_numbers = true)]
+    words: Vec<String>,
+}
+
+/// One run.
 struct Target {
-    /// The name of the entity type
-    #[arg(value_name = "TYPE")]
     name: String,
-    /// The id of the entity
-    #[arg(value_name = "ID")]
     entity: String,
-    /// The run, as `casty runs` shows it
     run: String,
+}
+
+impl TargetArgs {
+    fn resolve(&self, admin: &Admin) -> Result<Target, Failure> {
+        let (entity, run) = match &self.words[..] {
+            [name, id, run] => (EntityName::resolve(admin, name, Some(id))?, run),
+            [name, run] if name.contains('/') => (EntityName::resolve(admin, name, None)?, run),
+            _ => return Err(Exit::Usage.because("cannot tell which run is meant; give `TYPE/ID RUN` or `TYPE ID RUN`")),
+        };
+        Ok(Target { name: entity.entity_type, entity: entity.id, run: run.clone() })
+    }
+}
+
+impl Filter {
+    /// Replaces the state `running`, which the admin service does not know, with these states.
+    fn expand_running(&mut self, states: &[&str]) {
+        if self.state.iter().any(|state| state == "running") {
+            self.state.retain(|state| state != "running" && !states.contains(&state.as_str()));
+            self.state.extend(states.iter().map(ToString::to_string));
+        }
+    }
 }
 
 #[derive(Deserialize, Serialize)]
@@ -197,37 +233,39 @@ struct Cancelled {
 }
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
-    let Options { action, filter, limit, against, access } = options;
+    let Options { action, listing, filter, against, access } = options;
     let has_filter = *filter != Filter::default();
+    let has_scope = listing.scope.name.is_some();
     let admin = access.admin()?;
     if let Some(contract) = against {
-        if has_filter || action.is_some() {
+        if has_filter || has_scope || action.is_some() {
             return Err(
                 Exit::Usage.because("cannot check only some runs; give `--against` without filters and commands")
             );
         }
         return super::stranded::count_runs(&admin, contract);
     }
+
     match action {
-        None => list(&admin, filter, *limit as usize),
-        Some(Action::Cancel { target, force, yes }) => match (&target[..], has_filter) {
-            ([name, entity, run], false) => cancel_one(
-                &admin,
-                &Target { name: name.clone(), entity: entity.clone(), run: run.clone() },
-                *force,
-                *yes,
-            ),
+        None => list(&admin, &listing.scope, filter, listing.limit),
+        // A cancel that ignored the entity before it would reach the runs of all entities.
+        Some(_) if has_scope => Err(Exit::Usage.because(
+            "cannot use an argument before the command; put the command first, as in `casty runs list TYPE ID`",
+        )),
+        Some(Action::List(Listing { scope, limit })) => list(&admin, scope, filter, limit.or(listing.limit)),
+        Some(Action::Cancel { target, force, yes }) => match (&target.words[..], has_filter) {
+            ([_, _, ..], false) => cancel_one(&admin, &target.resolve(&admin)?, *force, *yes),
             ([], true) => cancel_all(&admin, filter, *force, *yes),
             _ => Err(Exit::Usage
                 .because("cannot tell which runs are meant; give `TYPE ID RUN`, or filters such as `--flow`")),
         },
         Some(_) if has_filter => Err(Exit::Usage.because("cannot use filters for one run; give only `TYPE ID RUN`")),
         Some(Action::Show(target)) => {
-            let answer = read(&admin, target)?;
+            let answer = read(&admin, &target.resolve(&admin)?)?;
             admin.print(&answer.json, answer.value.describe())?;
             Ok(Exit::Ok)
         }
-        Some(Action::Skip { target, yes }) => skip(&admin, target, *yes),
+        Some(Action::Skip { target, yes }) => skip(&admin, &target.resolve(&admin)?, *yes),
     }
 }
 
@@ -284,8 +322,12 @@ pub(super) fn under_way(admin: &Admin, entity_type: &str, flow: &str) -> Result<
     Ok(listed(admin, &filter, usize::MAX)?.0)
 }
 
-fn list(admin: &Admin, filter: &Filter, limit: usize) -> Result<Exit, Failure> {
-    let (runs, all) = listed(admin, filter, limit)?;
+fn list(admin: &Admin, scope: &ScopeArgs, filter: &Filter, limit: Option<u32>) -> Result<Exit, Failure> {
+    let Scope { entity_type, id } = scope.resolve(admin, filter.entity_type.as_deref(), filter.id.as_deref())?;
+    let mut filter = Filter { entity_type, id, ..filter.clone() };
+    filter.expand_running(&["queued", "open", "undoing"]);
+
+    let (runs, all) = listed(admin, &filter, limit.unwrap_or(LISTED_RUNS) as usize)?;
     let mut text = if runs.is_empty() { "No run matches.\n".to_owned() } else { table_of(&runs) };
     if all.has_more {
         text += &format!("\nThese are the first {}. Add a filter, or raise `--limit`.\n", runs.len());
@@ -422,6 +464,7 @@ fn cancel_one(admin: &Admin, target: &Target, is_forced: bool, is_sure: bool) ->
 /// Cancels only the runs that were listed before the question.
 fn cancel_all(admin: &Admin, filter: &Filter, is_forced: bool, is_sure: bool) -> Result<Exit, Failure> {
     let mut filter = filter.clone();
+    filter.expand_running(&["queued", "open"]);
     if filter.state.iter().any(|state| state != "queued" && state != "open") {
         return Err(
             Exit::Usage.because("cannot cancel a run whose outcome is fixed; give only the states `queued` and `open`")

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use indicatif::{HumanBytes, HumanCount};
 
+use super::ListWord;
 use super::admin::{Access, Admin};
 use super::report::{Backup, CLUSTER, Cluster, Group, LastBackup, Node, Stop};
 use crate::output::{Exit, Failure, count, or_empty, span, table};
@@ -16,6 +17,8 @@ const ROWS: usize = 12;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
+    #[command(flatten)]
+    list: ListWord,
     /// Wait this long for the status `ok`, such as 60s
     #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,

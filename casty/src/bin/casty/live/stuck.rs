@@ -30,6 +30,8 @@ pub(crate) struct Options {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
+    /// List stuck work by cause (the default)
+    List,
     /// Try stuck reminders, posts or flows again now
     Retry {
         /// The keys that `casty stuck` shows
@@ -117,7 +119,7 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let choose_one =
         |choices| Err(Exit::Usage.because(format_args!("cannot tell which work is meant; give {choices}")));
     match &options.action {
-        None => list(&admin, cause),
+        None | Some(Action::List) => list(&admin, cause),
         Some(Action::Retry { keys, all }) => match (keys.is_empty(), cause, all) {
             (false, None, false) => finish(&admin, repair(&admin, "retry", keys)?, false),
             (true, Some(_), false) | (true, None, true) => retry_all(&admin, cause),

@@ -8,6 +8,7 @@ use indicatif::{HumanBytes, HumanCount};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::ListWord;
 use super::admin::Access;
 use crate::output::{Exit, Failure, Text, latency, note, or_empty, table};
 use crate::times;
@@ -18,11 +19,15 @@ const CHART_ROWS: usize = 30;
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Calls {
     #[command(flatten)]
+    list: ListWord,
+    #[command(flatten)]
     access: Access,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Top {
+    #[command(flatten)]
+    list: ListWord,
     /// The number of entities in each list, up to 20
     #[arg(long, default_value_t = 10, value_name = "NUMBER")]
     limit: usize,
