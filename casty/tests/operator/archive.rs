@@ -302,3 +302,20 @@ fn a_verification_since_a_time_spares_older_objects_unless_the_last_one_has_fail
         assert_eq!(ran.code, code, "{ran:?}");
     }
 }
+
+#[test]
+fn a_restore_and_an_inspection_print_json() {
+    let folder = Folder::new();
+    let points = write_archive(&folder, None);
+
+    let ran = run(&folder, &format!("recover archive --at {} --into new --paused --json", points[1].id));
+    let report: Value = serde_json::from_str(&ran.out).unwrap();
+    assert_eq!(report["point"], json!(points[1]));
+    assert_eq!(report["node"], "node-1");
+    assert_eq!(report["paused"], json!(["counter"]));
+    assert!(ran.err.contains("join_only"), "{ran:?}");
+
+    let report: Value = serde_json::from_str(&run(&folder, "inspect new --entities 1 --json").out).unwrap();
+    assert_eq!(report["entity_types"], json!({ "counter": "operator.Counter" }));
+    assert_eq!(report["groups"][1]["entities"][0]["id"], "a");
+}

@@ -46,3 +46,22 @@ fn breaking_changes_are_listed_and_the_command_fails() {
     assert_eq!(invalid.status.code(), Some(2), "{invalid:?}");
     assert!(String::from_utf8_lossy(&invalid.stderr).contains("cannot parse line 1 of the contract"), "{invalid:?}");
 }
+
+#[test]
+fn json_has_the_changes_and_keeps_the_exit_code() {
+    let folder = super::Folder::new();
+    folder.write("old", OLD);
+    folder.write("new", format!("{OLD}  message bank.Close 1 00000000000000ab Close -> ()\n"));
+    folder.write("broken", OLD.replace("aa Deposit{amount:u64}", "ab Deposit{}"));
+    let compare = |file, code| {
+        let output = folder.casty().args(["contract", "old", file, "--json"]).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
+    };
+
+    let report = compare("new", 0);
+    assert_eq!(report["changes"][0]["what"], "now handles `bank.Close` of version 1");
+    assert_eq!(report["verdicts"][0]["reversibility"], "reversible");
+    assert_eq!(report["breaks"], false);
+    assert_eq!(compare("broken", 1)["breaks"], true);
+}

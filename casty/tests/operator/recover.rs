@@ -54,6 +54,10 @@ async fn the_last_node_of_three_continues_all_groups() {
     assert!(again.status.success(), "{again:?}");
     let said = String::from_utf8_lossy(&again.stdout).into_owned();
     assert!(said.lines().all(|line| line.contains("needs no recovery")), "{said}");
+
+    arguments.push("--json");
+    let report: serde_json::Value = serde_json::from_slice(&casty(&arguments).await.stdout).unwrap();
+    assert_eq!(report["skipped"].as_array().unwrap().len(), groups.len(), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use casty::base::line;
-use casty::contract::{Contract, ContractError, Reversibility};
+use casty::contract::{Contract, ContractChange, ContractError, DeployVerdict, Reversibility};
 use clap::Args;
+use serde_json::{Value, json};
 
-use crate::output::{note, say};
+use crate::output::{note, say, say_json};
 
 /// The contracts to compare. A program writes its own contract, see `casty::contract`.
 #[derive(Args, Clone, Debug)]
@@ -19,6 +20,9 @@ pub(crate) struct Options {
     /// Also exit with 1 if the deploy of a change is one-way, needs two deploys, or adds a variant
     #[arg(long)]
     reversible: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 /// Runs the command. The exit code is 1 if a change breaks compatibility, and 2 if a contract cannot be read.
@@ -32,14 +36,22 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 fn compare(options: &Options) -> Result<ExitCode, ContractError> {
     let (old, new) = (Contract::read(&options.old)?, Contract::read(&options.new)?);
     let changes = old.changes_to(&new);
-    changes.iter().for_each(say);
     let verdicts = old.verdicts_to(&new);
-    for verdict in &verdicts {
-        say(verdict);
+    let breaks = changes.iter().any(|change| change.breaks);
+    let is_reversible = verdicts.iter().all(|verdict| verdict.reversibility == Reversibility::Reversible);
+
+    if options.json {
+        let changes: Value = changes.iter().map(change_json).collect();
+        let verdicts: Value = verdicts.iter().map(verdict_json).collect();
+        say_json(&json!({ "breaks": breaks, "changes": changes, "verdicts": verdicts }));
+    } else {
+        changes.iter().for_each(say);
+        verdicts.iter().for_each(say);
+        if changes.is_empty() {
+            say("the contracts are the same");
+        }
     }
-    if changes.is_empty() {
-        say("the contracts are the same");
-    }
+
     for (path, _) in [(&options.old, &old), (&options.new, &new)].into_iter().filter(|(_, it)| it.is_outdated()) {
         note(format_args!(
             "note: an earlier release wrote {path:?}, so only fingerprints were compared, which miss some edits; write it again \
@@ -47,7 +59,13 @@ fn compare(options: &Options) -> Result<ExitCode, ContractError> {
         ));
     }
     new.unknown_parts().iter().for_each(|unknown| note(format_args!("note: {}", line(unknown))));
-    let breaks = changes.iter().any(|change| change.breaks);
-    let is_reversible = verdicts.iter().all(|verdict| verdict.reversibility == Reversibility::Reversible);
     Ok(ExitCode::from(u8::from(breaks || options.reversible && !is_reversible)))
+}
+
+fn change_json(change: &ContractChange) -> Value {
+    json!({ "actor": change.actor, "what": change.what, "breaks": change.breaks })
+}
+
+fn verdict_json(verdict: &DeployVerdict) -> Value {
+    json!({ "actor": verdict.actor, "reversibility": verdict.reversibility.to_string(), "reason": verdict.reason })
 }

@@ -65,6 +65,11 @@ pub(crate) fn say(text: impl Display) {
     show(format_args!("{text}\n"));
 }
 
+/// Writes one line of JSON like [`show`].
+pub(crate) fn say_json(value: &serde_json::Value) {
+    say(json(&value.to_string(), false));
+}
+
 /// Returns the exit code of a command, unless its output was lost for another reason than a closed pipe.
 pub(crate) fn unless_lost(code: ExitCode) -> ExitCode {
     let Some(failure) = LOST.get() else { return code };

@@ -1,18 +1,23 @@
 //! `casty recover` creates a new cluster from the data of a lost one, or continues lost groups of a running cluster.
 
+use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use casty::admin::{Recover, RecoverError, RecoverGroupError, recover_group, recover_lost_groups};
+use casty::admin::{
+    GroupRecovery, Recover, RecoverError, RecoverGroupError, RecoveredCluster, RecoveredGroup, recover_group,
+    recover_lost_groups,
+};
 use casty::archive::At;
 use casty::cluster::{Client, ClientConfig, GroupId, Tls};
 use casty::storage::StoreError;
 use clap::Args;
+use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::archive::Reading;
-use crate::output::{count, note, say, show};
+use crate::output::{count, note, say, say_json, show};
 use crate::times;
 
 /// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone. So has each point of an archive, which `--at` selects.
@@ -49,6 +54,9 @@ pub(crate) struct Options {
     /// Restore the archive in FOLDER, or at `s3://BUCKET/FOLDER`, to a time with its zone, to the id of a point, or to `latest`
     #[arg(long, value_name = "TIME|POINT", value_parser = times::point, conflicts_with_all = ["running", "cluster"])]
     at: Option<At>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     access: Access,
     #[command(flatten)]
@@ -79,6 +87,17 @@ struct Access {
     /// The nodes use neither a secret nor certificates
     #[arg(long, requires = "running", conflicts_with_all = ["secret", "cert"])]
     insecure: bool,
+}
+
+impl Options {
+    /// Prints a line for the operator. With `--json`, it goes to stderr, so that stdout has only the report.
+    fn tell(&self, text: impl Display) {
+        if self.json {
+            note(text);
+        } else {
+            say(text);
+        }
+    }
 }
 
 /// Runs the command. The exit code is 2 if nothing could be recovered. Possibly lost writes are reported, but are not a failure.
@@ -125,15 +144,20 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         }
         error => error.to_string(),
     })?;
-    show(&recovered);
-    say(format_args!(
+
+    if options.json {
+        say_json(&cluster_json(&recovered, into));
+    } else {
+        show(&recovered);
+    }
+    options.tell(format_args!(
         "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
         recovered.recovery.node,
         into.display()
     ));
-    say("set `join_only` on all nodes, so that the empty ones found no second cluster");
+    options.tell("set `join_only` on all nodes, so that the empty ones found no second cluster");
     if options.name.is_some() {
-        say("let its nodes hold their reminders, so that they do not repeat the work of the original");
+        options.tell("let its nodes hold their reminders, so that they do not repeat the work of the original");
     }
     if !options.paused {
         note(
@@ -143,7 +167,7 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
     }
     if let Some(((archive, _), point)) = archive.zip(recovered.point) {
         if options.name.is_some() {
-            say("remove `archive` from its settings, or the archive gets a second copy of all data");
+            options.tell("remove `archive` from its settings, or the archive gets a second copy of all data");
         }
         // An empty cluster that was founded by mistake, or a copy, may be the only one with this time.
         let timelines = runtime()?.block_on(archive.list()).unwrap_or_default();
@@ -156,7 +180,7 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         // The folder is ready, whatever the later points are like.
         match runtime()?.block_on(archive.deletes_after(point)) {
             Ok(0) => {}
-            Ok(deletes) => say(format_args!(
+            Ok(deletes) => options.tell(format_args!(
                 "this has undone {} of entities; repeat the erasures among them, which `casty archive written --from {}` lists",
                 count(deletes, "later delete"),
                 point.id
@@ -174,36 +198,104 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
         let client = Client::connect(config)
             .await
             .map_err(|error| format!("{error}\n`--cluster` must be the `cluster_name` of the nodes"))?;
-        if groups.is_empty() {
-            continue_lost_groups(&client).await?;
+
+        let mut report = GroupsReport { options, recovered: Vec::new(), skipped: Vec::new() };
+        let result = if groups.is_empty() {
+            continue_lost_groups(&client, &mut report).await
+        } else {
+            continue_named_groups(&client, &groups, &mut report).await
+        };
+        // The groups that were recovered before a failure may have lost writes, so they are reported in any case.
+        if options.json {
+            say_json(&json!({ "groups": report.recovered, "skipped": report.skipped }));
         }
-        for group in groups {
-            match recover_group(&client, group).await {
-                Ok(recovery) => say(recovery),
-                Err(error @ RecoverGroupError::NotLost { .. }) => say(error),
-                Err(error) => return Err(error.to_string()),
-            }
-        }
+        result.map_err(|error| error.to_string())?;
+
         client.shutdown().await;
         Ok(())
     })
 }
 
-async fn continue_lost_groups(client: &Client) -> Result<(), String> {
-    note("looking for groups without a majority");
-    let results = recover_lost_groups(client).await;
-    if results.is_empty() {
-        say("no group needs a recovery: each has a reachable majority");
-    }
-    for result in results {
-        match result {
-            Ok(recovery) => say(recovery),
-            // The other groups continue. `casty status` names the state machine.
-            Err(error @ RecoverGroupError::NoReplica { .. }) => say(error),
-            Err(error) => return Err(error.to_string()),
+async fn continue_named_groups(
+    client: &Client,
+    groups: &[GroupId],
+    report: &mut GroupsReport<'_>,
+) -> Result<(), RecoverGroupError> {
+    for group in groups {
+        match recover_group(client, *group).await {
+            Ok(recovery) => report.add(&recovery),
+            Err(error @ RecoverGroupError::NotLost { .. }) => report.skip(*group, &error),
+            Err(error) => return Err(error),
         }
     }
     Ok(())
+}
+
+async fn continue_lost_groups(client: &Client, report: &mut GroupsReport<'_>) -> Result<(), RecoverGroupError> {
+    note("looking for groups without a majority");
+    let results = recover_lost_groups(client).await;
+    if results.is_empty() {
+        report.options.tell("no group needs a recovery: each has a reachable majority");
+    }
+    for result in results {
+        match result {
+            Ok(recovery) => report.add(&recovery),
+            // The other groups continue. `casty status` names the state machine.
+            Err(error @ RecoverGroupError::NoReplica { group, .. }) => report.skip(group, &error),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+/// Prints what happens to each group of a running cluster, and collects it for `--json`.
+struct GroupsReport<'a> {
+    options: &'a Options,
+    recovered: Vec<Value>,
+    skipped: Vec<Value>,
+}
+
+impl GroupsReport<'_> {
+    fn add(&mut self, recovery: &GroupRecovery) {
+        self.options.tell(recovery);
+        self.recovered.push(json!({
+            "group": recovery.group.0,
+            "node": recovery.node,
+            "from": recovery.from.map(|(term, index)| json!({ "term": term, "index": index })),
+            "found": recovery.found,
+            "replicas": recovery.replicas,
+            "removed": recovery.removed,
+        }));
+    }
+
+    fn skip(&mut self, group: GroupId, reason: &RecoverGroupError) {
+        self.options.tell(reason);
+        self.skipped.push(json!({ "group": group.0, "reason": reason.to_string() }));
+    }
+}
+
+fn cluster_json(recovered: &RecoveredCluster, into: &Path) -> Value {
+    json!({
+        "cluster": recovered.recovery.cluster,
+        "node": recovered.recovery.node,
+        "path": into.to_string_lossy(),
+        "point": recovered.point,
+        "groups": recovered.recovery.groups.iter().map(group_json).collect::<Value>(),
+        "machines": recovered.machines,
+        "lost_machines": recovered.lost_machines,
+        "paused": recovered.paused,
+    })
+}
+
+fn group_json(group: &RecoveredGroup) -> Value {
+    let from = group.from.as_ref();
+    json!({
+        "group": group.group.0,
+        "from": from.map(|(file, term, index)| json!({ "file": file.to_string_lossy(), "term": term, "index": index })),
+        "found": group.found,
+        "replicas": group.replicas,
+        "is_complete": group.complete,
+    })
 }
 
 fn group(name: &Path) -> Result<GroupId, String> {

@@ -140,7 +140,7 @@ fn failure(error: ArchiveError) -> Failure {
 }
 
 fn show(access: &Access, value: &impl Serialize, text: &str) -> Result<(), Failure> {
-    let text = if access.json { &output::json(&json!(value).to_string(), true) } else { text };
+    let text = if access.json { &output::json(&json!(value).to_string(), false) } else { text };
     print(format_args!("{text}\n")).map(drop)
 }
 
