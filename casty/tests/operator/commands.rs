@@ -255,14 +255,9 @@ balance  340282366920938463463374607431768211455
 pin      (hidden)
 owner    null
 holds    [
-           {
-             "for": "acme",
-             "note": "a \"long\" note, {which} needs a line of its own: \\"
-           },
+           {"for": "acme", "note": "a \"long\" note, {which} needs a line of its own: \\"},
            {},
-           [
-             1
-           ]
+           [1]
          ]
 
 REMINDER  DUE
@@ -278,6 +273,17 @@ STUCK
     let damaged = edited("entity", [("/version", json!(null)), ("/error", json!("no"))]);
     let ran = Mock::new([damaged]).run(&["entity", "account", "acme"]);
     assert!(ran.code == 1 && ran.out.contains("Version unknown") && ran.err.ends_with("no\n"), "{ran:?}");
+}
+
+#[test]
+fn entity_shows_each_entry_of_a_map_on_one_line() {
+    let note = "[{, ".repeat(30);
+    let entries: Vec<_> = (0..10).map(|key| json!([key, { "cents": 5, "note": note }])).collect();
+    let changes = [("/fields/2/value/first", json!(entries)), ("/fields/2/value/last", json!(entries))];
+    let out = Mock::new([edited("entity", changes)]).run_line("entity order acme").out;
+    for key in 0..10 {
+        assert_eq!(out.matches(&format!(r#"  [{key}, {{"cents": 5, "note": "{note}"}}]"#)).count(), 2, "{out}");
+    }
 }
 
 /// `Ran` checks the characters.

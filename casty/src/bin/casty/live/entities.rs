@@ -209,11 +209,40 @@ fn fields(entity: &Entity) -> String {
             _ if !field.is_shown => "(hidden)".to_owned(),
             _ if entity.error.is_some() && field.value.is_none() => "(unknown)".to_owned(),
             short if short.chars().count() <= VALUE_WIDTH => short,
-            _ => output::json(source, true).replace('\n', &format!("\n{:width$}  ", "")),
+            _ => value_lines(source).join(&format!("\n{:width$}  ", "")),
         };
         format!("{:width$}  {value}\n", field.name.to_string())
     };
     entity.fields.iter().map(line).collect()
+}
+
+/// Returns indented JSON, in which each map entry and each short array or object takes a single line.
+fn value_lines(source: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    // The first line of each array or object that is still open.
+    let mut open = Vec::new();
+    for line in output::json(source, true).lines() {
+        lines.push(line.to_owned());
+        if line.ends_with(['[', '{']) {
+            open.push(lines.len() - 1);
+        } else if line.trim_start().starts_with([']', '}'])
+            && let Some(first) = open.pop()
+        {
+            // A node shows a map as an object that lists its first and last entries.
+            let is_entry =
+                matches!(open[..], [_, list] if matches!(lines[list].trim(), r#""first": ["# | r#""last": ["#));
+            let is_short = lines[first..].iter().flat_map(|line| line.trim().chars()).nth(VALUE_WIDTH).is_none();
+            if is_entry || is_short {
+                for rest in lines.split_off(first + 1) {
+                    if lines[first].ends_with(',') {
+                        lines[first].push(' ');
+                    }
+                    lines[first].push_str(rest.trim_start());
+                }
+            }
+        }
+    }
+    lines
 }
 
 fn reminders(entity: &Entity) -> String {
