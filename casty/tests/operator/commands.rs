@@ -346,20 +346,23 @@ fn stuck_work_is_listed_and_discarded_by_its_cause() {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_discard_asks_at_a_terminal() {
-    use std::io::Write;
-
-    use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
-
     for (answer, code, requests) in [("\n", 1, 1), ("y\n", 0, 2)] {
         let mock = Mock::new([stuck_list(&[stuck_with("1", "rare")]), recorded("discard")]);
-        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-        let mut keyboard = std::fs::File::from(openpt(flags).unwrap());
-        unlockpt(&keyboard).unwrap();
-        let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
-        keyboard.write_all(answer.as_bytes()).unwrap();
-        let ran = Ran::from(mock.command(&["stuck", "discard", "1"]).stdin(terminal).output().unwrap());
+        let ran = mock.run_at_terminal(&["stuck", "discard", "1"], answer);
         assert!(ran.err.contains("2500") && ran.err.contains("Discard 1 item for good? [y/N]"), "{ran:?}");
         assert_eq!((ran.code, mock.requests().len()), (code, requests));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn removing_a_state_machine_asks_at_a_terminal() {
+    for (answer, code, requests) in [("\n", 1, 0), ("y\n", 0, 1)] {
+        let mock = Mock::new([recorded("remove-machine")]);
+        let ran = mock.run_at_terminal(&["remove-machine", "tally"], answer);
+        assert!(ran.err.contains("deletes the state machine tally"), "{ran:?}");
+        assert_eq!((ran.code, mock.requests().len()), (code, requests));
+        assert_eq!(mock.run_at_terminal(&["remove-machine", "tally", "--yes"], answer).code, 0);
     }
 }
 

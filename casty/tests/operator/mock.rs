@@ -107,6 +107,19 @@ impl Mock {
         self.command(arguments).output().unwrap().into()
     }
 
+    /// Runs a command whose stdin is a terminal, at which a person types `answer`.
+    #[cfg(target_os = "linux")]
+    pub(crate) fn run_at_terminal(&self, arguments: &[&str], answer: &str) -> Ran {
+        use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let mut keyboard = std::fs::File::from(openpt(flags).unwrap());
+        unlockpt(&keyboard).unwrap();
+        let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+        keyboard.write_all(answer.as_bytes()).unwrap();
+        self.command(arguments).stdin(terminal).output().unwrap().into()
+    }
+
     /// Runs a command whose arguments contain no spaces.
     pub(crate) fn run_line(&self, line: &str) -> Ran {
         self.run(&line.split(' ').collect::<Vec<_>>())

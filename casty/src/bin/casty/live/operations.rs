@@ -13,7 +13,7 @@ use serde_json::json;
 use super::admin::{Access, Admin};
 use super::download;
 use super::report::{CLUSTER, Cluster};
-use crate::output::{Exit, Failure, Text, count, note};
+use crate::output::{Exit, Failure, Text, confirm, count, note};
 use crate::times;
 
 #[derive(Args, Clone, Debug)]
@@ -42,6 +42,9 @@ pub(crate) struct Remove {
 pub(crate) struct RemoveMachine {
     /// The name of the state machine
     name: String,
+    /// Do not ask at a terminal
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -143,6 +146,14 @@ fn begin(admin: &Admin, path: &str, node: &str) -> Result<(), Failure> {
 pub(super) fn remove_machine(options: &RemoveMachine) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
     let name = &options.name;
+    // Unlike `casty delete`, this needs no `--yes` without a terminal, because existing scripts don't pass it.
+    if !options.yes {
+        let name = Text(name.clone());
+        confirm(format_args!(
+            "This permanently deletes the state machine {name} and its state on all nodes. Delete it?"
+        ))?;
+    }
+
     admin.with_progress(|| admin.post::<IgnoredAny>("remove-machine", &json!({ "name": name })))?;
     let text = format!("The state machine {} is removed.\n", Text(name.clone()));
     admin.print(&json!({ "machine": name, "state": "removed" }).to_string(), text)?;
