@@ -308,7 +308,7 @@ fn a_restore_and_an_inspection_print_json() {
     let folder = Folder::new();
     let points = write_archive(&folder, None);
 
-    let ran = run(&folder, &format!("recover archive --at {} --into new --paused --json", points[1].id));
+    let ran = run(&folder, &format!("restore archive --at {} --out new --paused --json", points[1].id));
     let report: Value = serde_json::from_str(&ran.out).unwrap();
     assert_eq!(report["point"], json!(points[1]));
     assert_eq!(report["node"], "node-1");

@@ -128,6 +128,12 @@ fn other_spellings_send_the_same_request() {
         ("runs --limit 3 --flow pay list", "runs --flow pay --limit 3"),
         ("runs --state running,failed", "runs --state failed,queued,open,undoing"),
         ("runs cancel --state running --yes", "runs cancel --state queued,open --yes"),
+        ("nodes list", "status"),
+        ("mirrors", "mirror"),
+        ("remove-node a", "remove a"),
+        ("backup --out copies --wait 1m", "backup --into copies --wait 1m"),
+        ("export order --into lines", "export order --out lines"),
+        ("mirror wait a --wait 1m --timeout 2m", "mirror wait a --timeout 1m"),
         ("audit order ann", "audit --type order --id ann"),
         ("archive written order --since latest", "archive written --type order --from latest"),
     ] {

@@ -21,7 +21,7 @@ use crate::output::{note, say};
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     /// The folder for the certificates. If it has a CA, that CA signs the new certificates
-    #[arg(long, value_name = "DIR", value_parser = crate::place::folder())]
+    #[arg(long, visible_alias = "into", value_name = "DIR", value_parser = crate::place::folder())]
     out: PathBuf,
     /// The DNS names and IP addresses of a node. The first one is used in its file names
     #[arg(long = "host", required_unless_present = "clients", value_name = "NAME|IP[,..]")]

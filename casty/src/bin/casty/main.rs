@@ -44,6 +44,7 @@ enum Command {
     /// Show the stored data of a node
     Inspect(inspect::Options),
     /// Create a new cluster from the remaining data of a lost one, or from backups
+    #[command(visible_alias = "restore")]
     Recover(recover::Options),
     /// Print completions for a shell, as in `source <(casty completions bash)`
     Completions {

@@ -37,7 +37,7 @@ pub(crate) struct Options {
     #[arg(required_unless_present = "running", value_name = "FOLDER|GROUP")]
     from: Vec<PathBuf>,
     /// The folder for the only node of the new cluster. Without `--node`, the node gets the name of one of the old nodes
-    #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder(), required_unless_present = "running", conflicts_with = "running")]
+    #[arg(long, visible_alias = "out", value_name = "FOLDER", value_parser = crate::place::folder(), required_unless_present = "running", conflicts_with = "running")]
     into: Option<PathBuf>,
     /// Give the new cluster another name, for a copy that runs beside the original
     #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]
@@ -70,16 +70,16 @@ struct Access {
     #[arg(long, value_name = "NAME", default_value = "casty", requires = "running")]
     cluster: String,
     /// The file with the secret of the nodes. All its bytes count, except for a line break at the end
-    #[arg(long, value_name = "FILE", requires = "running")]
+    #[arg(long, visible_alias = "secret-file", value_name = "FILE", requires = "running")]
     secret: Option<PathBuf>,
     /// The certificate of the CA, if the nodes have certificates
-    #[arg(long, value_name = "FILE", requires = "cert")]
+    #[arg(long, visible_alias = "ca-file", value_name = "FILE", requires = "cert")]
     ca: Option<PathBuf>,
     /// The certificate of a node
-    #[arg(long, value_name = "FILE", requires = "key", requires = "ca")]
+    #[arg(long, visible_alias = "cert-file", value_name = "FILE", requires = "key", requires = "ca")]
     cert: Option<PathBuf>,
     /// The key of this certificate
-    #[arg(long, value_name = "FILE", requires = "cert")]
+    #[arg(long, visible_alias = "key-file", value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// The name in the certificates of the nodes, if it is not the host in `--running`
     #[arg(long, value_name = "NAME", requires = "cert")]

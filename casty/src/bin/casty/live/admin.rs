@@ -49,7 +49,7 @@ pub(super) struct Access {
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
     /// The CA of the node's certificate for HTTPS, instead of the public CAs [env: CASTY_CA_FILE]
-    #[arg(long, global = true, value_name = "FILE")]
+    #[arg(long, alias = "ca", global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// How long one request may take [default: 15s]
     #[arg(long, global = true, value_name = "DURATION", value_parser = times::duration)]

@@ -11,6 +11,7 @@ use super::archive::VERSIONS_STAY;
 use super::names::{EntityArgs, EntityName};
 use super::repair::UNDOS;
 use crate::output::{self, Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
+use crate::times;
 
 /// The default timeout. Both commands may read all data of the cluster.
 const TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
@@ -28,12 +29,18 @@ pub(crate) struct Erase {
     /// Only search, and delete nothing
     #[arg(long)]
     dry_run: bool,
+    /// How long to wait for the result [default: `--timeout` if given, or 24h]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
+    wait: Option<Duration>,
     #[command(flatten)]
     access: Access,
 }
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Compact {
+    /// How long to wait for the result [default: `--timeout` if given, or 24h]
+    #[arg(long, value_name = "DURATION", value_parser = times::duration)]
+    wait: Option<Duration>,
     #[command(flatten)]
     access: Access,
 }
@@ -72,7 +79,7 @@ fn time(milliseconds: u64) -> String {
     output::time(milliseconds.saturating_add(999))
 }
 
-pub(super) fn erase(Erase { entity, yes, texts, dry_run, access }: &Erase) -> Result<Exit, Failure> {
+pub(super) fn erase(Erase { entity, yes, texts, dry_run, wait, access }: &Erase) -> Result<Exit, Failure> {
     #[derive(Deserialize)]
     struct Erased {
         remains: Vec<Remains>,
@@ -87,7 +94,7 @@ pub(super) fn erase(Erase { entity, yes, texts, dry_run, access }: &Erase) -> Re
         confirm(format_args!("This deletes {entity} for good, and its id in the audit record.\n{UNDOS}\nErase it?"))?;
     }
     let body = json!({ "type": entity.entity_type, "id": entity.id, "texts": texts, "dry_run": dry_run });
-    let answer = admin.post_slow::<Erased>("erase", &body, access.timeout.unwrap_or(TIMEOUT))?;
+    let answer = admin.post_slow::<Erased>("erase", &body, wait.or(access.timeout).unwrap_or(TIMEOUT))?;
     let remains = &answer.value.remains;
     let versions = if answer.value.may_keep_versions { VERSIONS_STAY } else { "" };
     if remains.is_empty() {
@@ -114,14 +121,14 @@ pub(super) fn erase(Erase { entity, yes, texts, dry_run, access }: &Erase) -> Re
     Ok(Exit::Refused)
 }
 
-pub(super) fn compact(Compact { access }: &Compact) -> Result<Exit, Failure> {
+pub(super) fn compact(Compact { wait, access }: &Compact) -> Result<Exit, Failure> {
     #[derive(Deserialize)]
     struct Compacted {
         nodes: Vec<Text>,
     }
 
     let admin = access.admin()?;
-    let answer = admin.post_slow::<Compacted>("compact", &json!({}), access.timeout.unwrap_or(TIMEOUT))?;
+    let answer = admin.post_slow::<Compacted>("compact", &json!({}), wait.or(access.timeout).unwrap_or(TIMEOUT))?;
     let nodes = count(answer.value.nodes.len() as u64, "node");
     let text =
         format!("The files of {nodes} are rewritten without deleted data. Backups and the archive still have it.\n");

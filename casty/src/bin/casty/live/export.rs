@@ -36,7 +36,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TIME|POINT", value_parser = times::point, conflicts_with = "backup")]
     at: Option<At>,
     /// Write to this file instead of stdout. Until the export is complete, the lines are in FILE.incomplete
-    #[arg(long, short, value_name = "FILE", value_parser = crate::place::file_or_stdout())]
+    #[arg(long, visible_alias = "into", short, value_name = "FILE", value_parser = crate::place::file_or_stdout())]
     out: Option<PathBuf>,
     /// How long the export may take
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]

@@ -14,6 +14,7 @@ use super::admin::{Access, Admin, POLL_EVERY};
 use super::progress::Progress;
 use super::report::{CLUSTER, Cluster, Mirror};
 use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
+use crate::times;
 
 /// The default timeout of `wait`. The first copy of a large cluster can take hours.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
@@ -38,8 +39,14 @@ enum Action {
     List,
     /// Print the SQL that gives the sink the views of this node's program, as in `casty mirror views reports | psql`
     Views(Named),
-    /// Wait until the sink has all earlier writes. Here `--timeout` limits the whole wait, and is 24h by default
-    Wait(Named),
+    /// Wait until the sink has all earlier writes
+    Wait {
+        /// The name of the mirror
+        name: String,
+        /// How long to wait in total [default: `--timeout` if given, or 24h]
+        #[arg(long, value_name = "DURATION", value_parser = times::duration)]
+        wait: Option<Duration>,
+    },
     /// List the rows that the sink has refused, or that the program cannot decode
     Refused(Named),
     /// Overwrite the sink with a new copy. This continues a mirror that has stopped or is retired
@@ -69,7 +76,9 @@ pub(super) fn run(Options { action, access }: &Options) -> Result<Exit, Failure>
     match action {
         None | Some(Action::List) => list(&admin),
         Some(Action::Views(Named { name })) => views(&admin, name),
-        Some(Action::Wait(Named { name })) => wait(&admin, name, access.timeout.unwrap_or(WAIT_TIMEOUT)),
+        Some(Action::Wait { name, wait: limit }) => {
+            wait(&admin, name, limit.or(access.timeout).unwrap_or(WAIT_TIMEOUT))
+        }
         Some(Action::Refused(Named { name })) => refused(&admin, name, order_timeout),
         Some(Action::Copy(change)) => copy(&admin, change, order_timeout),
         Some(Action::Retire(change)) => retire(&admin, change, order_timeout),

@@ -48,6 +48,7 @@ struct ListWord {
 pub(crate) enum Command {
     /// Show the health and the nodes of a running cluster
     #[command(after_help = EXIT_CODES)]
+    #[command(visible_alias = "nodes")]
     Status(status::Options),
     /// Check whether a node may stop now without stopping a group, or list the best order of restarts
     #[command(after_help = EXIT_CODES)]
@@ -114,6 +115,7 @@ pub(crate) enum Command {
     Leave(operations::Leave),
     /// Remove a node that is gone for good, and rebuild its replicas on other nodes
     #[command(after_help = EXIT_CODES)]
+    #[command(visible_alias = "remove-node")]
     Remove(operations::Remove),
     /// Remove a state machine that no program starts any more, and delete its state
     #[command(after_help = EXIT_CODES)]
@@ -126,6 +128,7 @@ pub(crate) enum Command {
     Archive(archive::Options),
     /// Show the mirrors, wait for one, print its views or its refused rows, copy it again, or retire it
     #[command(after_help = EXIT_CODES)]
+    #[command(alias = "mirrors")]
     Mirror(mirror::Options),
 }
 

@@ -52,7 +52,7 @@ pub(crate) struct RemoveMachine {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Backup {
     /// Download the backup into a new folder below this one, and verify it. This needs the role `export`, and works with any node
-    #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder())]
+    #[arg(long, visible_alias = "out", value_name = "FOLDER", value_parser = crate::place::folder())]
     into: Option<PathBuf>,
     /// Then remove all but this many backups of the cluster from that folder
     #[arg(long, value_name = "NUMBER", requires = "into")]
