@@ -10,6 +10,7 @@ mod commands;
 mod contract;
 mod data;
 mod fixtures;
+mod help;
 mod keys;
 mod mirror;
 mod mock;

@@ -83,7 +83,7 @@ async fn wrong_arguments_are_refused_before_anything_is_done() {
         (&["--running", "127.0.0.1:1", "meta"], "secret"),
         (&["--running", "127.0.0.1:1", "--into", "folder", "meta"], "cannot be used with"),
         (&["--running", "127.0.0.1:1", "--insecure", "--paused"], "cannot be used with"),
-        (&["folder"], "--into <FOLDER>"),
+        (&["folder"], "--into <DIR>"),
     ] {
         let refused = casty(arguments).await;
         assert_eq!(refused.status.code(), Some(2), "{refused:?}");

@@ -20,7 +20,7 @@ use crate::output::{note, say};
 /// The certificates to create.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The folder for the certificates. If it has a CA, that CA signs the new certificates
+    /// The directory for the certificates. If it has a CA, that CA signs the new certificates
     #[arg(long, visible_alias = "into", value_name = "DIR", value_parser = crate::place::folder())]
     out: PathBuf,
     /// The DNS names and IP addresses of a node. The first one is used in its file names

@@ -10,8 +10,6 @@ use serde_json::json;
 
 use crate::output::{self, Exit, Failure, note, print, table};
 
-/// The command reads the variables `CASTY_*` and the files of secrets and certificates, as a node does. It prints no secret, and no
-/// value of the program's own sections.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     /// The file with the settings [env: CASTY_CONFIG]

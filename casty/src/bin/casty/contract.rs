@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 
 use crate::output::{note, say, say_json};
 
-/// The contracts to compare. A program writes its own contract, see `casty::contract`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     /// The earlier contract

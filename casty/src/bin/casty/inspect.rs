@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 use crate::output::{note, say, say_json, show};
 use crate::times;
 
-/// The node must not be running. The command reads the whole file, so it finds any damage.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The folder of a node, a file that the node has set aside (`casty.redb.given-up-N`), or a backup
+    /// A node's data directory, a file that the node has set aside (`casty.redb.given-up-N`), or a backup
     path: PathBuf,
     /// List the entities of this group
     #[arg(long, value_name = "GROUP")]

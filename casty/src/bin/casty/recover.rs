@@ -20,24 +20,16 @@ use crate::archive::Reading;
 use crate::output::{count, note, say, say_json, show};
 use crate::times;
 
-/// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone. So has each point of an archive, which `--at` selects.
-///
-/// With the folders of nodes, the new cluster gets the longest log of each group. If the folders include a majority of the group's
-/// replicas, that log has all acknowledged writes. Otherwise the last writes may be missing, and the command reports this. The
-/// command does not change the old folders. Do not start the old nodes with their old folders again. Give them empty folders, and
-/// they join the new cluster.
-///
-/// With `--running`, the cluster lives, and only some groups have lost the majority of their replicas. Each of them continues from its
-/// most recent replica that is reachable, or starts empty. Groups with a majority do not change. The command reports what may be lost. It removes the unreachable replicas
-/// from the cluster permanently, so make sure that their nodes do not run any more.
 #[derive(Args, Clone, Debug)]
+#[command(override_usage = "casty recover [OPTIONS] --into <DIR> <SOURCE>...
+       casty recover [OPTIONS] --running <HOST:PORT> [GROUP]...")]
 pub(crate) struct Options {
-    /// The folders of stopped nodes, files that they have set aside (`casty.redb.given-up-N`), or backups. With `--running`, only
-    /// these groups continue, instead of all lost ones: their numbers, or `meta`, which has to be the first
-    #[arg(required_unless_present = "running", value_name = "FOLDER|GROUP")]
+    /// A backup, an archive, the data directories of stopped nodes, or files they set aside (`casty.redb.given-up-N`).
+    /// With `--running`: group numbers or `meta`, which must come first [default: all lost groups]
+    #[arg(required_unless_present = "running", value_name = "SOURCE|GROUP")]
     from: Vec<PathBuf>,
-    /// The folder for the only node of the new cluster. Without `--node`, the node gets the name of one of the old nodes
-    #[arg(long, visible_alias = "out", value_name = "FOLDER", value_parser = crate::place::folder(), required_unless_present = "running", conflicts_with = "running")]
+    /// The data directory to create. Without `--node`, the new node takes the name of an old one
+    #[arg(long, visible_alias = "out", value_name = "DIR", value_parser = crate::place::folder(), required_unless_present = "running", conflicts_with = "running")]
     into: Option<PathBuf>,
     /// Give the new cluster another name, for a copy that runs beside the original
     #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]
@@ -51,7 +43,7 @@ pub(crate) struct Options {
     /// The address of a node of the running cluster that has kept its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
-    /// Restore the archive in FOLDER, or at `s3://BUCKET/FOLDER`, to a time with its zone, to the id of a point, or to `latest`
+    /// Restore an archive (a directory or `s3://BUCKET/FOLDER`) to this time or restore point
     #[arg(long, value_name = "TIME|POINT", value_parser = times::point, conflicts_with_all = ["running", "cluster"])]
     at: Option<At>,
     /// Print JSON
@@ -65,6 +57,7 @@ pub(crate) struct Options {
 
 /// How to connect to the running cluster.
 #[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Connection (with --running)")]
 struct Access {
     /// The name of the running cluster
     #[arg(long, value_name = "NAME", default_value = "casty", requires = "running")]

@@ -37,17 +37,17 @@ pub(crate) struct Options {
 enum Action {
     /// Show the timelines, and the times that each can restore
     List {
-        /// A folder or `s3://BUCKET/FOLDER`, to read it without a cluster [env: CASTY_ARCHIVE]
+        /// A directory or `s3://BUCKET/FOLDER`, to read it without a cluster [env: CASTY_ARCHIVE]
         address: Option<OsString>,
         #[command(flatten)]
         reading: Reading,
     },
-    /// Read all objects on this machine, and restore the last point. With a URL, tell the result to the status
+    /// Check the archive's objects and test a restore. With a URL, report the result to the cluster
     Verify {
-        /// A folder or `s3://BUCKET/FOLDER` [env: CASTY_ARCHIVE]
+        /// A directory or `s3://BUCKET/FOLDER` [env: CASTY_ARCHIVE]
         address: Option<OsString>,
-        /// A folder with room for one backup [default: the temporary folder]
-        #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder())]
+        /// A directory with room for one backup [default: the temporary directory]
+        #[arg(long, value_name = "DIR", value_parser = crate::place::folder())]
         scratch: Option<PathBuf>,
         /// Read older objects only if the restore needs them, as in `--since 36h`. After a failed verification, all are read
         #[arg(long, aliases = ["from", "last"], value_name = "TIME", value_parser = times::past)]
@@ -55,13 +55,14 @@ enum Action {
         #[command(flatten)]
         reading: Reading,
     },
-    /// Make a point now, for example before a deploy
+    /// Create a restore point now
     Point {
         /// Also write a base, so that the point needs no earlier object
         #[arg(long)]
         base: bool,
     },
-    /// List the entities that were written between two times: the id, the writes, the first and last point, and `deleted`
+    /// List the entities written in a period, with the number of writes, the first and last time, and `deleted`
+    #[command(override_usage = "casty archive written [OPTIONS] <TYPE[/ID]> [ID] --since <TIME|POINT>")]
     Written {
         #[command(flatten)]
         scope: ScopeArgs,
@@ -75,7 +76,9 @@ enum Action {
         #[arg(long = "until", visible_alias = "to", value_name = "TIME|POINT", value_parser = times::point)]
         to: Option<At>,
     },
-    /// Delete old points of this cluster, or an earlier timeline, for good
+    /// Permanently delete old restore points, or an earlier timeline
+    #[command(override_usage = "casty archive drop [OPTIONS] --before <DATETIME|POINT>
+       casty archive drop [OPTIONS] <TIMELINE>")]
     Drop {
         /// The id of a timeline whose cluster no longer runs
         #[arg(required_unless_present = "before")]
@@ -84,11 +87,11 @@ enum Action {
         /// 2026-12-30T14:04Z, or the id of a restore point. Durations are not accepted
         #[arg(long, value_name = "DATETIME|POINT", value_parser = times::absolute_point, conflicts_with = "timeline")]
         before: Option<At>,
-        /// Do not ask. Without a terminal, the command needs this
+        /// Skip the confirmation prompt. Required without a terminal
         #[arg(long, short)]
         yes: bool,
     },
-    /// Let the status stop expecting points, after `archive` was removed from the settings. No object is deleted
+    /// Stop expecting restore points after you remove `archive` from the settings. Deletes nothing
     Retire,
 }
 

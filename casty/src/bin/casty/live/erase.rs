@@ -20,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 pub(crate) struct Erase {
     #[command(flatten)]
     entity: EntityArgs,
-    /// Do not ask. Without a terminal, the command needs this
+    /// Skip the confirmation prompt. Required without a terminal
     #[arg(long, short)]
     yes: bool,
     /// Also search the data of all entities for this text, such as an email address. Can be repeated

@@ -19,6 +19,8 @@ use crate::output::{self, Exit, Failure, Text, count, count_of, note};
 use crate::times;
 
 #[derive(Args, Clone, Debug)]
+#[command(override_usage = "casty export [OPTIONS] <TYPE[/ID]> [ID]
+       casty export [OPTIONS] --all")]
 pub(crate) struct Options {
     /// An entity type, or one entity such as account/ann
     #[arg(value_name = "TYPE[/ID]", required_unless_present = "all")]

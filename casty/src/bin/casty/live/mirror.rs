@@ -47,11 +47,11 @@ enum Action {
         #[arg(long, value_name = "DURATION", value_parser = times::duration)]
         wait: Option<Duration>,
     },
-    /// List the rows that the sink has refused, or that the program cannot decode
+    /// List the rows that the sink rejected, or that the program cannot decode
     Refused(Named),
     /// Overwrite the sink with a new copy. This continues a mirror that has stopped or is retired
     Copy(Change),
-    /// End a mirror in the whole cluster. The sink keeps its rows
+    /// Stop a mirror on all nodes. The sink keeps its rows
     Retire(Change),
 }
 
@@ -65,7 +65,7 @@ struct Named {
 struct Change {
     /// The name of the mirror
     name: String,
-    /// Do not ask. Without a terminal, the command needs this
+    /// Skip the confirmation prompt. Required without a terminal
     #[arg(long, short)]
     yes: bool,
 }

@@ -34,9 +34,6 @@ use clap::{Args, Subcommand};
 pub(crate) use self::progress::Progress;
 use crate::output::{Exit, Failure};
 
-const EXIT_CODES: &str =
-    "Exit codes: 0 ok, 1 degraded or refused, 2 wrong usage, 3 unavailable, 4 unknown or no answer";
-
 // Lets a command without subcommands accept `list`, like `casty archive list`.
 #[derive(Args, Clone, Debug)]
 struct ListWord {
@@ -46,88 +43,61 @@ struct ListWord {
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Show the health and the nodes of a running cluster
-    #[command(after_help = EXIT_CODES)]
+    /// Show the cluster's health and its nodes
     #[command(visible_alias = "nodes")]
     Status(status::Options),
-    /// Check whether a node may stop now without stopping a group, or list the best order of restarts
-    #[command(after_help = EXIT_CODES)]
+    /// Check whether it is safe to stop a node, or list the best restart order
     CanStop(status::CanStop),
-    /// Try a new build on one node: move leaderships to it, check its work, and accept or stop it
-    #[command(after_help = EXIT_CODES)]
+    /// Try a new build on one node, then accept or stop it
     Canary(canary::Options),
-    /// Pause a flow, or all background work of an entity type. Calls continue
-    #[command(after_help = EXIT_CODES)]
+    /// Pause a flow, or all background work of a type; calls continue
     Pause(pause::Options),
-    /// End a pause
-    #[command(after_help = EXIT_CODES)]
+    /// Resume a paused flow or entity type
     Resume(pause::Options),
-    /// Show the rate, the failures and the latency of calls in the last minute, by type and message
-    #[command(after_help = EXIT_CODES)]
+    /// Show the last minute's call rates, failures and latencies
     Calls(traffic::Calls),
-    /// Name the panicking, overloaded, busiest and largest entities, and count the entities of each type
-    #[command(after_help = EXIT_CODES)]
+    /// List the panicking, overloaded, busiest and largest entities
     Top(traffic::Top),
-    /// Show the figures of the last hour, of the cluster or of one node
-    #[command(after_help = EXIT_CODES)]
+    /// Show the last hour's metrics for the cluster or one node
     Chart(traffic::Chart),
-    /// List the last events: deploys, repairs, nodes that came and went, and elections
-    #[command(after_help = EXIT_CODES)]
+    /// List recent deploys, repairs, membership changes and elections
     Events(audit::Events),
-    /// List the changes that operators have made, with their authors
-    #[command(after_help = EXIT_CODES)]
+    /// Show the audit log: which operator changed what
     Audit(audit::Options),
-    /// List the ids of the entities of a type
-    #[command(after_help = EXIT_CODES)]
+    /// List the entity ids of a type
     Entities(entities::List),
-    /// Show the committed state of an entity
-    #[command(after_help = EXIT_CODES)]
+    /// Show an entity's committed state and background work
     Entity(entities::Show),
-    /// Count the runs of flows, by version and open step
-    #[command(after_help = EXIT_CODES)]
+    /// Count each flow's runs by version and current step
     Flows(flows::Options),
-    /// List, show or cancel the runs of flows, or skip an undo
-    #[command(after_help = EXIT_CODES)]
+    /// List, show or cancel flow runs, or skip an undo
     Runs(runs::Options),
     /// List, retry or discard reminders, posts and flows that keep failing
-    #[command(after_help = EXIT_CODES)]
     Stuck(stuck::Options),
-    /// Write entities as JSON lines, from the running cluster, a backup or the archive
-    #[command(after_help = EXIT_CODES)]
+    /// Export entities as JSON lines from the cluster, a backup or the archive
     Export(export::Options),
-    /// Create or replace entities from the lines of an export, or change single values
-    #[command(after_help = EXIT_CODES)]
+    /// Create, replace or edit entities from JSON lines
     Import(import::Options),
-    /// Give entities their values from the archive, or one its value from a backup
-    #[command(after_help = EXIT_CODES)]
+    /// Restore entities from the archive, or one entity from a backup
     PutBack(put_back::Options),
-    /// Delete one entity with its maps and reminders. Its flows stop, and post their undos
-    #[command(after_help = EXIT_CODES)]
+    /// Delete an entity with its maps and reminders, and undo its running flows
     Delete(repair::Delete),
-    /// Delete one entity, and list what is left of it and until when. Succeeds only if nothing is
-    #[command(after_help = EXIT_CODES)]
+    /// Delete an entity, and list any remaining data; fails until none is left
     Erase(erase::Erase),
-    /// Rewrite the files of all nodes without deleted data, while they run
-    #[command(after_help = EXIT_CODES)]
+    /// Remove deleted data from the files of all nodes while they run
     Compact(erase::Compact),
-    /// Move the replicas of a node to other nodes, and remove it from the cluster
-    #[command(after_help = EXIT_CODES)]
+    /// Move a running node's replicas to other nodes, then remove it
     Leave(operations::Leave),
-    /// Remove a node that is gone for good, and rebuild its replicas on other nodes
-    #[command(after_help = EXIT_CODES)]
+    /// Remove a permanently lost node, and rebuild its replicas elsewhere
     #[command(visible_alias = "remove-node")]
     Remove(operations::Remove),
-    /// Remove a state machine that no program starts any more, and delete its state
-    #[command(after_help = EXIT_CODES)]
+    /// Delete an unused state machine and its state
     RemoveMachine(operations::RemoveMachine),
-    /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL, or into a folder of this machine
-    #[command(after_help = EXIT_CODES)]
+    /// Back up the cluster to a node's `http.backup_dir`, or to a local directory
     Backup(operations::Backup),
-    /// List, verify and drop the restore points of the archive, and find the entities that were written
-    #[command(after_help = EXIT_CODES)]
+    /// Manage restore points, and find out which entities were written
     Archive(archive::Options),
-    /// Show the mirrors, wait for one, print its views or its refused rows, copy it again, or retire it
-    #[command(after_help = EXIT_CODES)]
+    /// List, wait for, rebuild or retire mirrors
     #[command(alias = "mirrors")]
     Mirror(mirror::Options),
 }

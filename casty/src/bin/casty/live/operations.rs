@@ -42,7 +42,7 @@ pub(crate) struct Remove {
 pub(crate) struct RemoveMachine {
     /// The name of the state machine
     name: String,
-    /// Do not ask at a terminal
+    /// Skip the confirmation prompt at a terminal
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
@@ -51,10 +51,10 @@ pub(crate) struct RemoveMachine {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Backup {
-    /// Download the backup into a new folder below this one, and verify it. This needs the role `export`, and works with any node
-    #[arg(long, visible_alias = "out", value_name = "FOLDER", value_parser = crate::place::folder())]
+    /// Download the backup into a new directory below this one, and verify it. This needs the role `export`, and works with any node
+    #[arg(long, visible_alias = "out", value_name = "DIR", value_parser = crate::place::folder())]
     into: Option<PathBuf>,
-    /// Then remove all but this many backups of the cluster from that folder
+    /// Then remove all but this many backups of the cluster from that directory
     #[arg(long, value_name = "NUMBER", requires = "into")]
     keep: Option<NonZeroUsize>,
     /// How long to wait for the end. The backup continues after that

@@ -20,6 +20,8 @@ use crate::times;
 
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("entities"), group = ArgGroup::new("source").required(true))]
+#[command(override_usage = "casty put-back [OPTIONS] <TYPE[/ID]> [ID] <--at <TIME|POINT>|--backup <NAME>>
+       casty put-back [OPTIONS] <TYPE> <--ids <FILE>|--all> --at <TIME|POINT>")]
 pub(crate) struct Options {
     /// The entity, such as account/ann, or its type if an id, `--ids` or `--all` follows
     #[arg(value_name = "TYPE[/ID]")]
@@ -42,7 +44,7 @@ pub(crate) struct Options {
     /// Only show the values that would change
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask. Without a terminal, the command needs this
+    /// Skip the confirmation prompt. Required without a terminal
     #[arg(long, short)]
     yes: bool,
     /// How long the node may take with `--at`

@@ -14,7 +14,7 @@ use crate::output::{Exit, Failure, Text, confirm, need_terminal};
 pub(crate) struct Delete {
     #[command(flatten)]
     entity: EntityArgs,
-    /// Do not ask. Without a terminal, the command needs this
+    /// Skip the confirmation prompt. Required without a terminal
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]

@@ -23,6 +23,9 @@ const LISTED_RUNS: u32 = 100;
 const NAMED_RUNS: usize = 20;
 
 #[derive(Args, Clone, Debug)]
+#[command(override_usage = "casty runs [OPTIONS] [TYPE[/ID]] [ID]
+       casty runs [OPTIONS] --against <CONTRACT>
+       casty runs <COMMAND>")]
 pub(crate) struct Options {
     #[command(subcommand)]
     action: Option<Action>,
@@ -51,7 +54,7 @@ struct Filter {
     /// Select only the runs of this entity type
     #[arg(long = "type", id = "of_type", value_name = "TYPE", global = true)]
     entity_type: Option<String>,
-    /// Select only the runs of this entity
+    /// Select only the runs of the entity with this id. Requires `--type`
     #[arg(long = "id", id = "of_id", value_name = "ID", global = true, requires = "of_type")]
     id: Option<String>,
     /// Select only the runs of this flow: the name of its method or of its message
@@ -70,24 +73,28 @@ struct Filter {
 enum Action {
     /// List runs (the default)
     List(Listing),
-    /// Show the steps and the undos of a run
+    /// Show a run's steps and undos
+    #[command(override_usage = "casty runs show [OPTIONS] <TYPE/ID> <RUN>")]
     Show(TargetArgs),
-    /// Cancel one run, or all that the filters name. Each run makes its undos
+    /// Cancel one run, or all that match the filters, and undo their steps
+    #[command(override_usage = "casty runs cancel [OPTIONS] <TYPE/ID> <RUN>
+       casty runs cancel [OPTIONS] <--type <TYPE>|--flow <FLOW>|--step <STEP>|--state <STATE>>...")]
     Cancel {
         #[command(flatten)]
         target: TargetArgs,
-        /// Also end runs after a step without an undo. The effects of such steps stay
+        /// Also cancel runs that are past the point of no return. Steps without an undo keep their effects
         #[arg(long)]
         force: bool,
-        /// Do not ask
+        /// Skip the confirmation prompt. Required without a terminal
         #[arg(long, short)]
         yes: bool,
     },
-    /// Pass the undo or the unanswered call that keeps a run from ending. The effect of its step stays
+    /// Skip the undo or unanswered call that blocks a run. The step's effect remains
+    #[command(override_usage = "casty runs skip [OPTIONS] <TYPE/ID> <RUN>")]
     Skip {
         #[command(flatten)]
         target: TargetArgs,
-        /// Do not ask
+        /// Skip the confirmation prompt. Required without a terminal
         #[arg(long, short)]
         yes: bool,
     },

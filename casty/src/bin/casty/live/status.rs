@@ -30,6 +30,8 @@ pub(crate) struct Options {
 }
 
 #[derive(Args, Clone, Debug)]
+#[command(override_usage = "casty can-stop [OPTIONS] <NODE>
+       casty can-stop [OPTIONS] --order")]
 pub(crate) struct CanStop {
     /// The id of the node
     #[arg(required_unless_present = "order")]

@@ -21,7 +21,7 @@ const KEYS_AT_ONCE: usize = 200;
 pub(crate) struct Options {
     #[command(subcommand)]
     action: Option<Action>,
-    /// Take all work with this cause, as `casty stuck` names it
+    /// Select all work with this cause, as listed by `casty stuck`
     #[arg(long, global = true)]
     cause: Option<String>,
     #[command(flatten)]
@@ -33,6 +33,7 @@ enum Action {
     /// List stuck work by cause (the default)
     List,
     /// Try stuck reminders, posts or flows again now
+    #[command(override_usage = "casty stuck retry [OPTIONS] <KEY...|--cause <CAUSE>|--all>")]
     Retry {
         /// The keys that `casty stuck` shows
         #[arg(value_name = "KEY")]
@@ -42,11 +43,12 @@ enum Action {
         all: bool,
     },
     /// Delete stuck reminders, posts or flows. They are never handled, and a flow posts no undo. `casty runs cancel` ends a flow with its undos
+    #[command(override_usage = "casty stuck discard [OPTIONS] <KEY...|--cause <CAUSE>>")]
     Discard {
         /// The keys that `casty stuck` shows
         #[arg(value_name = "KEY")]
         keys: Vec<String>,
-        /// Do not ask at a terminal
+        /// Skip the confirmation prompt at a terminal
         #[arg(long, short)]
         yes: bool,
     },
