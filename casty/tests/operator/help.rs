@@ -40,3 +40,9 @@ fn a_page_offers_only_what_its_command_accepts() {
         assert!(!page(omits).contains(text), "{omits}: {text}");
     }
 }
+
+#[test]
+fn zsh_completes_a_subcommand_directly_after_its_parent() {
+    let script = Ran::from(Folder::new().casty().args(["completions", "zsh"]).output().unwrap()).out;
+    assert!(script.contains("casty-runs-command-$line[1]"));
+}

@@ -92,8 +92,16 @@ fn command() -> clap::Command {
 }
 
 fn completions(shell: Shell) -> Result<Exit, Failure> {
+    // The script for zsh expects a subcommand after all positional arguments, but `casty runs` takes one or the other.
+    let mut casty = command().mut_subcommand("runs", |runs| {
+        clap::Command::new("runs")
+            .about(runs.get_about().cloned().unwrap_or_default())
+            .args(runs.get_arguments().filter(|argument| !argument.is_positional()))
+            .subcommands(runs.get_subcommands())
+    });
+
     // The library panics if it cannot write.
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command(), "casty", &mut script);
+    clap_complete::generate(shell, &mut casty, "casty", &mut script);
     output::print(String::from_utf8_lossy(&script)).map(|_| Exit::Ok)
 }
