@@ -13,7 +13,7 @@ use casty::prelude::*;
 use casty_http::{Api, Auth, Routes, Server};
 use opentelemetry::SpanId;
 use opentelemetry::propagation::TextMapPropagator;
-use opentelemetry::trace::TracerProvider;
+use opentelemetry::trace::{TraceContextExt, TracerProvider};
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{SdkTracerProvider, SpanData, SpanExporter};
@@ -23,7 +23,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::prelude::*;
 
-/// Connects casty with OpenTelemetry. Copy this into your program.
+/// Connects casty with OpenTelemetry. Copy this and `extract` into your program.
 struct OpenTelemetry;
 
 impl Propagator for OpenTelemetry {
@@ -34,11 +34,21 @@ impl Propagator for OpenTelemetry {
     }
 
     fn set_parent(&self, span: &Span, parent: &TraceContext) {
-        let headers = [("traceparent", parent.traceparent()), ("tracestate", parent.tracestate())];
-        let headers = HashMap::from(headers.map(|(name, value)| (name.to_owned(), value.to_owned())));
         // This fails if a filter has turned the span off.
-        _ = span.set_parent(TraceContextPropagator::new().extract(&headers));
+        _ = span.set_parent(extract(parent));
     }
+
+    fn add_link(&self, span: &Span, earlier: &TraceContext) {
+        let link = extract(earlier).span().span_context().clone();
+        // The rest of an unsampled trace stays unsampled.
+        if link.is_sampled() { span.add_link(link) } else { self.set_parent(span, earlier) }
+    }
+}
+
+fn extract(context: &TraceContext) -> opentelemetry::Context {
+    let headers = [("traceparent", context.traceparent()), ("tracestate", context.tracestate())];
+    let headers = HashMap::from(headers.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    TraceContextPropagator::new().extract(&headers)
 }
 
 #[persistent]

@@ -232,6 +232,7 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// | `rate = "10/s"` | How many runs of one entity begin in a second, a minute (`m`), an hour (`h`) or a day (`d`), at even intervals. | no limit |
 /// | `deadline = "12h"` | A run is cancelled this long after it has got its turn. | none |
 /// | `keep = "7d"` | How long an ended run is kept, from `"1m"` to `"30d"`. | `"24h"` |
+/// | `keep_input` | A finished run also keeps its arguments, up to 256 KiB, so that operators can see them. | off |
 /// | `name`, `version`, `derive(…)`, `self_describing` | As in `#[message]`. | |
 #[proc_macro_attribute]
 pub fn flow(_args: TokenStream, item: TokenStream) -> TokenStream {

@@ -4,7 +4,7 @@
 //! [`Entities`], and call one entity through an [`EntityRef`]. A [`Client`] calls a cluster without being a node.
 
 pub use crate::actor::remote::NoEntity;
-pub use crate::base::{GroupId, NodeId, TraceContext};
+pub use crate::base::{GroupId, NodeId, TraceContext, with_caller};
 pub use crate::client::{Client, ClientConfig, ClientEnded, ConnectError, Find, FindError};
 pub use crate::entity::{Acknowledge, AskEntity, Entities, EntityRef, EntityTypeError, Propagator, SendEntity};
 pub use crate::net::{Compression, Discovery, DnsDiscovery, Member, Role, Tls, TlsError};

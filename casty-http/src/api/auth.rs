@@ -19,7 +19,8 @@ use crate::problem::{Kind, Problem};
 use crate::tokens::Tokens;
 use crate::watched::FileError;
 
-/// Decides who may call an [`Api`](super::Api), and names the caller. Each name has its own idempotency keys.
+/// Decides who may call an [`Api`](super::Api), and names the caller. Each name has its own idempotency keys, and
+/// handlers get it from [`Ctx::caller`](casty::Ctx::caller).
 ///
 /// An open stream is checked again every 15 seconds, so it ends after its token is revoked.
 #[derive(Clone)]

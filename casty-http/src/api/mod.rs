@@ -33,7 +33,7 @@ use std::task::{Context, Poll};
 use axum::response::Response;
 use bytes::Bytes;
 use casty::actor::Registered;
-use casty::cluster::{Propagator, TraceContext};
+use casty::cluster::{Propagator, TraceContext, with_caller};
 use casty::durable::Key;
 use casty::text::{label, line};
 use casty::{AskError, BoxError};
@@ -350,6 +350,16 @@ impl Config {
 
     async fn call(&self, call: Call, run: &str, body: axum::body::Body) -> Result<Response, Problem> {
         let caller = self.auth.admit(&call).await?;
+        with_caller(&caller, self.call_as(caller.clone(), call, run, body)).await
+    }
+
+    async fn call_as(
+        &self,
+        caller: Arc<str>,
+        call: Call,
+        run: &str,
+        body: axum::body::Body,
+    ) -> Result<Response, Problem> {
         let CallParts { head, route, id } = &*call.0;
         if self.names_callers && route.callers.is_empty() {
             let detail =

@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
+use tracing::Span;
 
 use super::ActorId;
 use super::error::AskFailure;
-use crate::base::{Callers, label};
+use crate::base::{CallContext, Callers, label};
 
 /// How many messages one run of a handler may send. After that, sends fail with `SendError::Full`.
 pub const HELD_MAX: usize = 1024;
@@ -77,11 +78,20 @@ pub(super) fn hold<T>(message: T, held: impl FnOnce(T) -> Held) -> Result<(), T>
     });
     match scope.flatten() {
         Some(scope) => {
-            scope.hold(held(message));
+            scope.hold(for_current_caller(held(message)));
             Ok(())
         }
         None => Err(message),
     }
+}
+
+/// Lets a message keep the caller of its handler, although another task delivers it.
+fn for_current_caller(held: Held) -> Held {
+    let context = CallContext::current();
+    if context.caller().is_none() {
+        return held;
+    }
+    Box::new(move || context.around(Span::none(), held()))
 }
 
 /// Publishes a message at once and returns the result. In an entity's handler, publishes the message after the commit and

@@ -141,6 +141,9 @@ impl Level {
     /// The level from which the row of a run may say that the run is interrupted.
     pub(crate) const INTERRUPTIONS: u16 = 4;
 
+    /// The level from which posts and runs store their caller and their trace, and a finished run its story.
+    pub(crate) const STORIES: u16 = 4;
+
     /// The level from which the parts of a batch share one row of positions in PostgreSQL.
     #[cfg(all(feature = "postgres", feature = "export"))]
     pub(crate) const FOLDED_POSITIONS: u16 = 4;

@@ -1,10 +1,11 @@
-//! The entities that wait for a request, and its place in a trace.
+//! The entities that wait for a request, its context, and its description in spans.
 
 use std::sync::Arc;
 
 use tracing::Span;
+use tracing::level_filters::LevelFilter;
 
-use super::{Caller, Callers};
+use super::{CallContext, Caller, Callers};
 
 /// The longest `traceparent`, in bytes. Version 00 has 55, and later versions may append fields.
 const TRACEPARENT_BYTES_MAX: usize = 128;
@@ -40,25 +41,55 @@ impl TraceContext {
     }
 }
 
-/// The callers and the trace of a request. Most requests have neither, and then it is a null pointer.
+/// Describes a handler or an attempt in its span.
+#[derive(Clone, Debug)]
+pub(crate) struct Work {
+    /// The first word in the name of a trace's span, such as "post" or "undo".
+    pub(crate) kind: &'static str,
+    pub(crate) message: &'static str,
+    /// The run that does the work, or has called for it.
+    pub(crate) run: Option<String>,
+    /// The name of an attempt.
+    pub(crate) step: Option<String>,
+}
+
+impl Work {
+    pub(crate) fn new(kind: &'static str, message: &'static str) -> Self {
+        Self { kind, message, run: None, step: None }
+    }
+}
+
+/// Returns whether any subscriber may want the span of a handler.
+#[inline]
+pub(crate) fn may_log() -> bool {
+    LevelFilter::current() >= LevelFilter::INFO
+}
+
+/// The callers and the context of a request. Most requests have neither, and then it is a null pointer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lineage(Option<Arc<Parts>>);
 
 #[derive(Debug)]
 struct Parts {
     callers: Callers,
-    context: Option<TraceContext>,
+    context: CallContext,
     span: Option<Span>,
+    stored: Option<Work>,
 }
 
 impl Lineage {
-    /// `span` is that of the request in this process, and `context` is that of the caller's span.
+    /// `span` is that of the request in this process, and `context` has the trace of the caller's span.
     #[inline]
-    pub(crate) fn new(callers: Callers, context: Option<TraceContext>, span: Option<Span>) -> Self {
-        Self(
-            (callers.is_some() || context.is_some() || span.is_some())
-                .then(|| Arc::new(Parts { callers, context, span })),
-        )
+    pub(crate) fn new(callers: Callers, context: CallContext, span: Option<Span>) -> Self {
+        if callers.is_none() && context.is_empty() && span.is_none() {
+            return Self(None);
+        }
+        Self(Some(Arc::new(Parts { callers, context, span, stored: None })))
+    }
+
+    /// Returns the lineage of a post or a run. It never leaves its cell.
+    pub(crate) fn of_stored(work: Work, context: CallContext) -> Self {
+        Self(Some(Arc::new(Parts { callers: None, context, span: None, stored: Some(work) })))
     }
 
     #[inline]
@@ -77,8 +108,13 @@ impl Lineage {
     }
 
     #[inline]
-    pub(crate) fn context(&self) -> Option<&TraceContext> {
-        self.0.as_ref()?.context.as_ref()
+    pub(crate) fn context(&self) -> &CallContext {
+        static NONE: CallContext = CallContext::NONE;
+        self.0.as_ref().map_or(&NONE, |parts| &parts.context)
+    }
+
+    pub(crate) fn stored(&self) -> Option<&Work> {
+        self.0.as_ref()?.stored.as_ref()
     }
 
     #[inline]
@@ -90,6 +126,6 @@ impl Lineage {
 impl From<Callers> for Lineage {
     #[inline]
     fn from(callers: Callers) -> Self {
-        Self::new(callers, None, None)
+        Self::new(callers, CallContext::NONE, None)
     }
 }

@@ -7,6 +7,7 @@
 mod backoff;
 #[cfg(feature = "cluster")]
 mod buckets;
+mod call_context;
 mod collect;
 pub(crate) mod disk_wait;
 mod error;
@@ -38,6 +39,8 @@ mod time;
 pub use backoff::Backoff;
 #[cfg(feature = "cluster")]
 pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
+pub use call_context::with_caller;
+pub(crate) use call_context::{CALLER_MARK, CallContext};
 pub(crate) use collect::CollectTree;
 pub(crate) use error::debug_as_display;
 pub(crate) use hash::stable_hash_each;
@@ -45,8 +48,8 @@ pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 pub use interruption::Interruption;
 pub(crate) use level::{LaterEntry, Level};
-pub(crate) use lineage::Lineage;
 pub use lineage::TraceContext;
+pub(crate) use lineage::{Lineage, Work, may_log};
 pub(crate) use list::list;
 pub(crate) use log_throttle::LogThrottle;
 pub(crate) use patience::{Elapsed, ReusableTimeout};

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use super::{HOOK_SHARD, Progress};
 use crate::actor::scope::{Held, Lifetime, Scope};
 use crate::actor::{ActorId, AskFailure};
-use crate::base::{Caller, Callers, EntityId, RequestId};
+use crate::base::{CallContext, Caller, Callers, EntityId, RequestId};
 use crate::ledger::Owner;
 
 /// The maximum number of entities that a request names as its callers. A ring of more entities ends by timeout.
@@ -25,8 +25,8 @@ pub(super) struct CellScope {
     first_hook: RequestId,
     /// The number of hooks and timers so far.
     hooks: AtomicU64,
-    /// The request whose handler is running, and the entities that wait for its answer.
-    running: Mutex<Option<(RequestId, Callers)>>,
+    /// The request whose handler is running, the entities that wait for its answer, and the name of its message.
+    running: Mutex<Option<(RequestId, Callers, &'static str)>>,
     progress: Arc<Progress>,
     /// The version that must be committed before the handler may ask.
     version: AtomicU64,
@@ -61,8 +61,8 @@ impl CellScope {
 
     /// Prepares for a handler that starts on state of this version, after `sends` earlier handlers have sent messages. `request` is
     /// the request that it handles, or the id of a hook or timer.
-    pub(super) fn begin(&self, version: u64, sends: u64, request: RequestId, callers: Callers) {
-        *self.running.lock() = Some((request, callers));
+    pub(super) fn begin(&self, version: u64, sends: u64, request: RequestId, callers: Callers, handler: &'static str) {
+        *self.running.lock() = Some((request, callers, handler));
         self.version.store(version, Ordering::Release);
         self.sends.store(sends, Ordering::Release);
     }
@@ -80,7 +80,15 @@ impl Owner for CellScope {
     }
 
     fn request(&self) -> RequestId {
-        self.running.lock().as_ref().map_or(self.first_hook, |(request, _)| *request)
+        self.running.lock().as_ref().map_or(self.first_hook, |(request, ..)| *request)
+    }
+
+    fn handler(&self) -> &'static str {
+        self.running.lock().as_ref().map_or("", |(.., handler)| handler)
+    }
+
+    fn context(&self) -> CallContext {
+        CallContext::current()
     }
 
     fn is_request(&self) -> bool {
@@ -88,7 +96,7 @@ impl Owner for CellScope {
     }
 
     fn is_asked(&self) -> bool {
-        self.running.lock().as_ref().is_some_and(|(_, callers)| callers.is_some())
+        self.running.lock().as_ref().is_some_and(|(_, callers, _)| callers.is_some())
     }
 
     fn is_abandoned(&self) -> bool {
@@ -106,7 +114,7 @@ impl Scope for CellScope {
     }
 
     fn callers(&self) -> Callers {
-        let (request, earlier) = self.running.lock().clone()?;
+        let (request, earlier, _) = self.running.lock().clone()?;
         if self.id.as_str().len() > CALLER_ID_BYTES_MAX {
             return earlier;
         }
@@ -149,7 +157,7 @@ mod tests {
         let callers = |earlier: u64| {
             let earlier = (earlier > 0).then(|| (0..earlier).map(caller).collect());
             let scope = scope(&Arc::new(Progress::new(0)));
-            scope.begin(0, 0, caller(99).request, earlier);
+            scope.begin(0, 0, caller(99).request, earlier, "");
             scope.callers().unwrap().to_vec()
         };
         assert_eq!(callers(0), [caller(99)]);
@@ -173,9 +181,9 @@ mod tests {
         let progress = Arc::new(Progress::new(3));
         let scope = scope(&progress);
         let mut cx = Context::from_waker(Waker::noop());
-        scope.begin(3, 0, HOOK, None);
+        scope.begin(3, 0, HOOK, None, "");
         assert!(scope.poll_committed(&mut cx, &mut None).is_ready());
-        scope.begin(5, 0, HOOK, None);
+        scope.begin(5, 0, HOOK, None, "");
         progress.commit(4);
         assert!(scope.poll_committed(&mut cx, &mut None).is_pending());
         progress.commit(5);
@@ -187,7 +195,7 @@ mod tests {
         let progress = Arc::new(Progress::new(0));
         let scope = scope(&progress);
         let mut cx = Context::from_waker(Waker::noop());
-        scope.begin(0, 2, HOOK, None);
+        scope.begin(0, 2, HOOK, None, "");
         progress.release(1);
         assert!(scope.poll_committed(&mut cx, &mut None).is_pending());
         progress.release(2);
@@ -198,7 +206,7 @@ mod tests {
     fn an_ask_from_a_stopped_cell_fails() {
         let progress = Arc::new(Progress::new(0));
         let scope = scope(&progress);
-        scope.begin(1, 0, HOOK, None);
+        scope.begin(1, 0, HOOK, None, "");
         progress.stop();
         let waited = scope.poll_committed(&mut Context::from_waker(Waker::noop()), &mut None);
         assert!(matches!(waited, Poll::Ready(Err(AskFailure::Unavailable { .. }))));

@@ -13,7 +13,6 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
-use tracing::{Instrument, Span};
 
 use super::access::{check_read, check_transient};
 use super::deep::WithStack;
@@ -28,8 +27,10 @@ use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::{self, Held};
 use crate::actor::stop_queue::STOP_MAX;
-use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
-use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
+use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Env, Failure, Measured};
+use crate::base::{
+    BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, Work, deadline, label, line, may_log,
+};
 use crate::codec::encode;
 use crate::ledger::{Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, Operation, Owner, Payload, Refusal};
 use crate::ledger::{Amended, Amendment, Replaced, Replacement, Stamp, Unreplaced, Verdict};
@@ -346,8 +347,8 @@ impl CellTask {
             return Ok(true);
         }
         self.current = cause.request();
-        self.scope.begin(self.records.version(), self.sends, id, lineage.to_callers());
-        let handler = if let Some(request) = lineage.span() { traced(handler, request) } else { handler };
+        self.scope.begin(self.records.version(), self.sends, id, lineage.to_callers(), message);
+        let handler = observed(handler, &lineage, &self.scope, &*self.host, &self.shared.env);
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
         self.pace = if took.total > waited { Pace::Behind } else { Pace::Busy };
@@ -629,6 +630,10 @@ impl CellTask {
         }
         self.current = None;
         self.asker = if matches!(*guard, Guard::Key(_)) { Asker::Keyed } else { Asker::Runner };
+        let lineage = match &verdict {
+            Ok(Verdict::Run(opening)) => self.ledger().lineage_of(&guard, opening).unwrap_or(lineage),
+            _ => lineage,
+        };
         let reply = match verdict {
             Ok(Verdict::Run(mut opening)) => match self.queue_handler(request, lineage, opening.tag, &opening.body) {
                 Ok(()) => {
@@ -807,7 +812,8 @@ impl CellTask {
             self.phase = Phase::New;
             self.shared.may_block.begin(None).await;
             self.phase = Phase::Running;
-            self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), callers);
+            self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), callers, "on_start");
+            let started = observed(started, &Lineage::default(), &self.scope, &*self.host, &self.shared.env);
             match AssertUnwindSafe(scope::enter(self.scope.clone(), started)).catch_unwind().await {
                 Ok(started) => started.map_err(start_failed)?,
                 Err(panic) => return Err(format!("on_start panicked: {}", Failure::from_panic(panic).reason).into()),
@@ -913,7 +919,8 @@ impl CellTask {
         }
         let Some(stopped) = self.instance.on_stop() else { return Ok(false) };
         self.shared.may_block.begin(None).await;
-        self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), None);
+        self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), None, "on_stop");
+        let stopped = observed(stopped, &Lineage::default(), &self.scope, &*self.host, &self.shared.env);
 
         let hook = pin!(AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind());
         let ended = match end {
@@ -941,8 +948,19 @@ fn warn_of_loss(actor: &str, id: &EntityId, why: &impl std::fmt::Display) {
     tracing::warn!(actor = %label(&actor), entity = %label(&id), why = %line(why), "the changes and sends of on_stop may be lost");
 }
 
-/// Runs a handler in a span below that of its request.
-#[cold]
-fn traced<'a>(handler: BoxFuture<'a, ()>, request: &Span) -> BoxFuture<'a, ()> {
-    handler.instrument(tracing::info_span!(target: "casty::request", parent: request, "handler")).boxed()
+/// Gives the handler or hook that `scope` has just begun its span and its context.
+#[inline]
+fn observed<'a, T: 'a>(
+    handler: BoxFuture<'a, T>,
+    lineage: &Lineage,
+    scope: &CellScope,
+    host: &dyn Host,
+    env: &Env,
+) -> BoxFuture<'a, T> {
+    if lineage.is_empty() && !may_log() {
+        return handler;
+    }
+    let plain = Work::new("handle", scope.handler());
+    let (span, context) = host.observe(scope.id(), lineage.stored().unwrap_or(&plain), lineage, &|| env.now());
+    context.around(span, handler)
 }

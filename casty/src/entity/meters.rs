@@ -166,6 +166,10 @@ impl EntityMeters {
         self.deletes.increment(1);
     }
 
+    pub(crate) fn entity_type(&self) -> &str {
+        &self.entity_type
+    }
+
     /// Counts an `on_stop` that has failed, has timed out, or was cut off.
     pub(super) fn lost_on_stop(&self) {
         self.lost_stops.increment(1);

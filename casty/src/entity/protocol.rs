@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::table::Recorded;
 use crate::actor::Access;
-use crate::base::{Caller, EntityId, GroupId, Lineage, NodeKey, SessionId, SmallBytes, TraceContext};
+use crate::base::{CallContext, Caller, EntityId, GroupId, Lineage, NodeKey, SessionId, SmallBytes, TraceContext};
 use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
 use crate::ledger::Refusal;
 use crate::raft::LeaderId;
@@ -117,6 +117,18 @@ enum CallHeader<'a> {
         epoch: u64,
         sessions: Vec<(u32, u32)>,
     },
+    /// A request whose caller has a name. Only peers that [read it](super::FrameTransport::reads_caller_names) get this.
+    Named {
+        sequence: u64,
+        floor: u64,
+        entity: &'a str,
+        tag: u32,
+        read: bool,
+        callers: Vec<Caller>,
+        name: &'a str,
+        /// The `traceparent` and the `tracestate`.
+        trace: Option<(&'a str, &'a str)>,
+    },
 }
 
 impl RegionMessage {
@@ -132,12 +144,16 @@ impl RegionMessage {
             Call::Request(Request { sequence, floor, entity, tag, access, body, lineage }) => {
                 let (sequence, floor, tag, read) = (*sequence, *floor, *tag, *access == Access::Read);
                 let entity = entity.as_str();
-                let header = match (lineage.callers(), lineage.context()) {
-                    ([], None) => CallHeader::Request { sequence, floor, entity, tag, read },
-                    (callers, None) => {
+                let header = match (lineage.callers(), lineage.context().trace(), lineage.context().caller()) {
+                    ([], None, None) => CallHeader::Request { sequence, floor, entity, tag, read },
+                    (callers, None, None) => {
                         CallHeader::Nested { sequence, floor, entity, tag, read, callers: callers.to_vec() }
                     }
-                    (callers, Some(context)) => {
+                    (callers, trace, Some(name)) => {
+                        let trace = trace.map(|trace| (trace.traceparent(), trace.tracestate()));
+                        CallHeader::Named { sequence, floor, entity, tag, read, callers: callers.to_vec(), name, trace }
+                    }
+                    (callers, Some(context), None) => {
                         let (callers, traceparent, tracestate) =
                             (callers.to_vec(), context.traceparent(), context.tracestate());
                         CallHeader::Traced { sequence, floor, entity, tag, read, callers, traceparent, tracestate }
@@ -183,12 +199,19 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
             request(sequence, floor, entity, tag, read, Some(callers.into()).into())
         }
         CallHeader::Traced { sequence, floor, entity, tag, read, callers, traceparent, tracestate } => {
-            let (callers, context) =
-                ((!callers.is_empty()).then(|| callers.into()), TraceContext::new(traceparent, tracestate));
-            request(sequence, floor, entity, tag, read, Lineage::new(callers, context, None))
+            request(sequence, floor, entity, tag, read, lineage_of(callers, "", (traceparent, tracestate)))
+        }
+        CallHeader::Named { sequence, floor, entity, tag, read, callers, name, trace } => {
+            request(sequence, floor, entity, tag, read, lineage_of(callers, name, trace.unwrap_or_default()))
         }
     };
     Ok(RegionMessage { group: header.group, session: header.session, counter: header.counter, what })
+}
+
+/// Returns the lineage of a request from another process, without the parts that are empty or exceed their limits.
+fn lineage_of(callers: Vec<Caller>, name: &str, (traceparent, tracestate): (&str, &str)) -> Lineage {
+    let context = CallContext::NONE.called_by(name).traced(TraceContext::new(traceparent, tracestate), 0);
+    Lineage::new((!callers.is_empty()).then(|| callers.into()), context, None)
 }
 
 /// The most bytes of messages in one frame, by [`RouterMessage::bytes`]. A longer message gets a frame of its own.

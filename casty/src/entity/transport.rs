@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use crate::base::NodeKey;
+use crate::base::{Level, NodeKey};
 use crate::net::wire::Kind;
 
 /// Sends frames to peers. The implementation uses the cluster's links; tests use a map.
@@ -30,6 +30,11 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
     /// Returns whether the peer can read level 1, and so takes requests with the context of a trace.
     fn reads_traces(&self, _to: NodeKey) -> bool {
         false
+    }
+
+    /// Returns whether the peer can read level 4, and so takes requests with the name of their caller.
+    fn reads_caller_names(&self, _to: NodeKey) -> bool {
+        self.level() >= Level::STORIES
     }
 
     /// Returns whether the peer can read level 2, and so takes the list of the sessions in use.

@@ -8,11 +8,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::refusal::ChangedMessage;
 use super::{MessageOf, Payload, Refusal, Seed};
-use crate::base::{label, line, stable_hash_parts};
+use crate::base::{CallContext, label, line, stable_hash_parts};
 use crate::codec::{EncodeError, Fit, Format, Shape, tag_of_version};
 
 /// Stands in the place of the name if a seed precedes the message. No wire name has a space.
 const SEEDED: &str = " ";
+
+/// Stands in the place of the name if an optional seed and a context precede the message.
+const IN_CONTEXT: &str = "  ";
+
+/// The largest message that is read for an operator, or kept as the input of a finished run.
+pub(crate) const SHOWN_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 #[derive(Clone, Debug, Eq)]
 pub(crate) struct StoredMessage {
@@ -23,12 +29,14 @@ pub(crate) struct StoredMessage {
     pub(crate) body: Bytes,
     /// The seed of its handler, from [level 4](crate::base::Level::SEEDS) on.
     pub(crate) seed: Option<Seed>,
+    /// The caller and the trace of a post, from [level 4](crate::base::Level::STORIES) on.
+    pub(crate) context: CallContext,
 }
 
-/// The seed does not count, so that setting a reminder again with an equal message changes nothing.
+/// The seed and the context do not count, so that setting a reminder again with an equal message changes nothing.
 impl PartialEq for StoredMessage {
     fn eq(&self, other: &Self) -> bool {
-        let Self { name, version, schema, body, seed: _ } = self;
+        let Self { name, version, schema, body, seed: _, context: _ } = self;
         *name == other.name && *version == other.version && *schema == other.schema && *body == other.body
     }
 }
@@ -37,6 +45,9 @@ impl Serialize for StoredMessage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let rest = (self.version, &self.schema, &self.body);
         match self.seed {
+            seed if !self.context.is_empty() => {
+                (IN_CONTEXT, (seed, &self.context), &self.name, rest).serialize(serializer)
+            }
             Some(seed) => (SEEDED, seed, &self.name, rest).serialize(serializer),
             None => (&self.name, rest).serialize(serializer),
         }
@@ -63,17 +74,27 @@ impl<'de> Visitor<'de> for MessageVisitor {
         let missing = || A::Error::custom("a stored message ends early");
         let mut name: String = parts.next_element()?.ok_or_else(missing)?;
         let mut seed = None;
-        if name == SEEDED {
+        let mut context = CallContext::NONE;
+        if name == IN_CONTEXT {
+            (seed, context) = parts.next_element()?.ok_or_else(missing)?;
+            name = parts.next_element()?.ok_or_else(missing)?;
+        } else if name == SEEDED {
             seed = parts.next_element()?;
             name = parts.next_element()?.ok_or_else(missing)?;
         }
 
         let (version, schema, body) = parts.next_element()?.ok_or_else(missing)?;
-        Ok(StoredMessage { name, version, schema, body, seed })
+        Ok(StoredMessage { name, version, schema, body, seed, context })
     }
 }
 
 impl StoredMessage {
+    /// Creates a message without a seed and a context.
+    pub(crate) fn new(name: &str, version: u32, schema: &str, body: Bytes) -> Self {
+        let context = CallContext::NONE;
+        Self { name: name.to_owned(), version, schema: schema.to_owned(), body, seed: None, context }
+    }
+
     /// Returns a message with this encoded body, unless the body would not read back.
     pub(crate) fn checked(
         name: &'static str,
@@ -84,7 +105,7 @@ impl StoredMessage {
         let format = Format::of(shape);
         let body = body.and_then(|body| format.verify_stored(name, &body).map(|()| body.into()));
         let body = body.map_err(|error| Refusal::to_encode(Payload::StoredMessage, &error))?;
-        Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body, seed: None })
+        Ok(Self::new(name, version, format.schema(), body))
     }
 
     /// Returns the wire tag of the message in its version.
@@ -92,7 +113,7 @@ impl StoredMessage {
         tag_of_version(self.wire_name(), self.version)
     }
 
-    /// Returns a hash of all its parts but the seed.
+    /// Returns a hash of all its parts but the seed and the context.
     pub(crate) fn fingerprint(&self) -> u64 {
         stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
     }

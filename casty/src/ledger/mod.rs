@@ -15,6 +15,7 @@
 //!
 //! Logs and tables have the encoding of the types in these folders. Their variants and fields must keep their order.
 
+mod contexts;
 mod data;
 mod flows;
 mod guard;
@@ -48,7 +49,7 @@ pub(crate) use self::flows::{
     Attempted, Batch, Cancel, History, ItemState, Items, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
 use self::flows::{FlowFiring, Offer};
-pub(crate) use self::flows::{StepName, Stop, Turn, page_name, reminder_name};
+pub(crate) use self::flows::{Input, Origin, StartedBy, StepName, Stop, Story, Turn, page_name, reminder_name};
 pub(crate) use self::guard::Put;
 pub(crate) use self::guard::{
     Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Stamp, Unreplaced, Verdict,
@@ -60,7 +61,7 @@ pub(crate) use self::keys::KeyGuard;
 #[cfg(feature = "export")]
 pub(crate) use self::maps::MAP_VALUE_BYTES_MAX;
 pub(crate) use self::maps::{SORT_KEY_BYTES_MAX, map_name};
-pub(crate) use self::message::StoredMessage;
+pub(crate) use self::message::{SHOWN_MESSAGE_BYTES_MAX, StoredMessage};
 use self::overlay::{Change, Overlay};
 #[cfg(any(test, feature = "sim"))]
 pub(crate) use self::posts::Chain;

@@ -62,6 +62,8 @@ pub struct RunRules {
     pub deadline: Option<u64>,
     /// How long an ended run is kept.
     pub keep: u64,
+    /// Whether an ended run keeps its message.
+    pub keeps_input: bool,
     /// Whether a function gets the outcome.
     pub has_then: bool,
 }
@@ -105,7 +107,7 @@ impl FlowOf {
     }
 
     /// Returns the newest version of a `#[flow]`.
-    pub(super) fn newest(flows: &[Self], family: u32) -> Option<&Self> {
+    pub(crate) fn newest(flows: &[Self], family: u32) -> Option<&Self> {
         flows.iter().filter(|flow| flow.family == family && flow.rules.is_some()).max_by_key(|flow| flow.version)
     }
 }
@@ -134,6 +136,10 @@ pub(crate) struct Handlers {
 impl Handlers {
     pub(super) fn with_tag(&self, tag: u32) -> Option<&'static MessageOf> {
         self.messages.iter().find(|message| message.tag == tag)
+    }
+
+    pub(super) fn name_in_logs(&self, tag: u32) -> &'static str {
+        self.with_tag(tag).map_or("", |message| (message.rust_name)())
     }
 
     /// Returns the tag of a stored message, if the actor can read it.

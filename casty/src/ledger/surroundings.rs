@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use tracing::Span;
 
 use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
-use crate::base::{EntityId, Interruption, RangeScan, RequestId};
+use crate::base::{CallContext, EntityId, Interruption, Lineage, RangeScan, RequestId, Work};
 
 /// The entity that a ledger belongs to.
 pub(crate) trait Owner: Send + Sync {
@@ -15,6 +17,16 @@ pub(crate) trait Owner: Send + Sync {
 
     /// Returns the request whose handler runs, or the id of the hook or timer.
     fn request(&self) -> RequestId;
+
+    /// Returns the name in logs of the message whose handler runs, or that of the hook.
+    fn handler(&self) -> &'static str {
+        ""
+    }
+
+    /// Returns the context of the running handler.
+    fn context(&self) -> CallContext {
+        CallContext::NONE
+    }
 
     /// Returns whether the running handler is that of a request, and not a hook or a timer.
     fn is_request(&self) -> bool {
@@ -65,6 +77,11 @@ pub(crate) trait GroupView: Send + Sync {
     /// Returns the id under which the table has the index that has this id in the program.
     fn index_id(&self, id: u64) -> u64 {
         id
+    }
+
+    /// Returns the span of a handler or an attempt of this entity, and the context of the work that it causes.
+    fn observe(&self, _: &EntityId, _: &Work, lineage: &Lineage, _now: &dyn Fn() -> SystemTime) -> (Span, CallContext) {
+        (Span::none(), lineage.context().clone())
     }
 
     /// Counts a run of the flow with this wire name.

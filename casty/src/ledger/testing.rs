@@ -61,6 +61,7 @@ static HANDLERS: Handlers = Handlers {
                 runs_per_day: None,
                 deadline: Some(1_000_000),
                 keep: 60_000,
+                keeps_input: false,
                 has_then: true,
             }),
         ),
@@ -74,13 +75,7 @@ pub(super) fn format() -> &'static Format {
 }
 
 pub(crate) fn message(name: &str, value: u8) -> StoredMessage {
-    StoredMessage {
-        name: name.to_owned(),
-        version: 1,
-        schema: format().schema().to_owned(),
-        body: vec![value].into(),
-        seed: None,
-    }
+    StoredMessage::new(name, 1, format().schema(), vec![value].into())
 }
 
 pub(super) fn address(entity: &str) -> Address {
@@ -332,7 +327,8 @@ impl Stage {
                     .join(" ");
             }
             Input::CompleteLater => {
-                self.ledger.attempt(|ledger| ledger.complete_later(std::future::ready(Ok(message(PAY, 0))).boxed()));
+                self.ledger
+                    .attempt(|ledger| ledger.complete_later(std::future::ready(Ok(message(PAY, 0))).boxed(), now));
             }
             Input::Post(count) => {
                 for _ in 0..count {

@@ -185,6 +185,10 @@ impl FrameTransport for NodeLinks {
         self.supports(to, Capability::Traces)
     }
 
+    fn reads_caller_names(&self, to: NodeKey) -> bool {
+        self.supports(to, Capability::CallerNames)
+    }
+
     fn ends_sessions(&self, to: NodeKey) -> bool {
         self.supports(to, Capability::SessionEnds)
     }

@@ -60,6 +60,8 @@ pub(crate) enum Capability {
     ChunkWindows,
     /// The metadata of a node that avoids leading.
     AvoidedLeaders,
+    /// The name of a request's caller.
+    CallerNames,
 }
 
 impl Capability {
@@ -72,7 +74,7 @@ impl Capability {
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
-            Notices | ChunkWindows | AvoidedLeaders => 4,
+            Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
         }
     }
 }

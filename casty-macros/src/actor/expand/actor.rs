@@ -79,7 +79,7 @@ fn flows(model: &Model) -> Option<TokenStream> {
         |Handler { flow, message, ident, .. }| {
             let Flow { steps, rules, then, .. } = flow.as_ref()?;
             let steps = &steps.listed;
-            let rules = rules.as_ref().map(|Rules { at_once, interval, runs_per_day, deadline, keep }| {
+            let rules = rules.as_ref().map(|Rules { at_once, interval, runs_per_day, deadline, keep, keeps_input }| {
             let has_then = then.is_some();
             let [interval, runs_per_day, deadline] = [interval, runs_per_day, deadline].map(|rule| match rule {
                 Some(number) => quote!(::core::option::Option::Some(#number)),
@@ -87,7 +87,7 @@ fn flows(model: &Model) -> Option<TokenStream> {
             });
             let rules = quote!(
                 at_once: #at_once, interval: #interval, runs_per_day: #runs_per_day, deadline: #deadline, keep: #keep,
-                has_then: #has_then
+                keeps_input: #keeps_input, has_then: #has_then
             );
             let types = quote!({
                 #[allow(deprecated)]

@@ -27,6 +27,7 @@ pub(crate) struct Rules {
     pub(crate) runs_per_day: Option<u64>,
     pub(crate) deadline: Option<u64>,
     pub(crate) keep: u64,
+    pub(crate) keeps_input: bool,
 }
 
 impl Rules {
@@ -48,7 +49,15 @@ impl Rules {
         let interval = runs_per_day.map(|runs| DAY.div_ceil(runs));
         let deadline = value("deadline").and_then(|value| errors.take(time(value)));
         let keep = value("keep").and_then(|value| errors.take(keep(value)));
-        Some(Self { at_once: at_once.unwrap_or(1), interval, runs_per_day, deadline, keep: keep.unwrap_or(DAY) })
+        let keeps_input = attr::take_flag_of_method(&mut method.attrs, "keep_input").is_some();
+        Some(Self {
+            at_once: at_once.unwrap_or(1),
+            interval,
+            runs_per_day,
+            deadline,
+            keep: keep.unwrap_or(DAY),
+            keeps_input,
+        })
     }
 }
 
@@ -66,12 +75,13 @@ fn take_mistaken(method: &mut ImplItemFn, errors: &mut Errors) -> Option<Attribu
 
 /// Returns the arguments of the attribute, unless it has an unknown one.
 fn arguments(flow: &Attribute) -> syn::Result<TokenStream> {
-    const KNOWN: [&str; 11] = [
+    const KNOWN: [&str; 12] = [
         "then",
         "at_once",
         "rate",
         "deadline",
         "keep",
+        "keep_input",
         "name",
         "version",
         "derive",
@@ -79,7 +89,7 @@ fn arguments(flow: &Attribute) -> syn::Result<TokenStream> {
         "undo_on_err",
         "retry_on_err",
     ];
-    let allowed = "`then = Self::ended`, `at_once = 4`, `rate = \"10/s\"`, `deadline = \"12h\"`, `keep = \"7d\"`, and the `name`, `version`, \
+    let allowed = "`then = Self::ended`, `at_once = 4`, `rate = \"10/s\"`, `deadline = \"12h\"`, `keep = \"7d\"`, `keep_input`, and the `name`, `version`, \
                    `derive(…)` and `self_describing` of its message";
     let args = match &flow.meta {
         Meta::Path(_) => return Ok(TokenStream::new()),

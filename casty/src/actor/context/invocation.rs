@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Ctx, Home};
 use crate::actor::Actor;
-use crate::base::ThreadRng;
+use crate::base::{CallContext, ThreadRng};
 use crate::ledger::{InvocationId, time_of};
 use crate::state::Value;
 
@@ -52,6 +52,18 @@ impl<A: Actor> Ctx<A> {
         }
     }
 
+    /// Returns the name of the caller whose request has led to this handler of an entity.
+    ///
+    /// The name comes from the `Auth` of `casty-http`, or from [`with_caller`](crate::cluster::with_caller). It follows
+    /// asks, sends, posts and `#[flow]` runs from entity to entity.
+    ///
+    /// `None` means that the caller is unknown, so never treat it as a permission. Reminders, timers, hooks and plain
+    /// actors have no caller, nor do the reads of `subscribe` and `follow`, which callers share. The name can also be
+    /// missing until an upgrade from casty 0.1.3 is finalized.
+    pub fn caller(&self) -> Option<String> {
+        current_caller()
+    }
+
     /// Returns the time for which the current firing of a reminder was planned. It is equal when the handler runs late or again, and in
     /// the handler of the result of [`complete_later`](Self::complete_later).
     ///
@@ -62,6 +74,10 @@ impl<A: Actor> Ctx<A> {
             Home::Local(_) => None,
         }
     }
+}
+
+fn current_caller() -> Option<String> {
+    CallContext::current().caller().map(ToString::to_string)
 }
 
 fn random_id() -> InvocationId {

@@ -145,9 +145,10 @@ impl<A: Actor> Ctx<A> {
         M: WireMessage,
         A: Handles<M>,
     {
+        let now = self.now();
         let Some(ledger) = self.ledger() else { return self.complete_locally(future, then) };
         let completing = future.map(|output| StoredMessage::of(then(output))).boxed();
-        ledger.attempt(|ledger| ledger.complete_later(completing));
+        ledger.attempt(|ledger| ledger.complete_later(completing, now));
     }
 
     fn complete_locally<F, M>(&mut self, future: F, then: impl FnOnce(F::Output) -> M + Send + 'static)

@@ -33,6 +33,12 @@ impl<A: Actor> Run<'_, A> {
         self.0.id()
     }
 
+    /// Returns the name of the [caller](Ctx::caller) that has started this run, directly or through other work. It is
+    /// the same in each replay, so this is not a step.
+    pub fn caller(&self) -> Option<String> {
+        self.0.replay.caller()
+    }
+
     /// Returns a value that the program gives to its actors, as [`Ctx::provided`] does. This is no step, so use the value inside
     /// [`attempt`](Self::attempt).
     pub fn provided<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {

@@ -19,7 +19,7 @@ use crate::actor::{
     Actor, ByteTarget, Env, Handles, Message, Recipient, Registered, Rejected, Request, Routed, SendRequest, SentTo,
     WireMessage, WireReply, scope,
 };
-use crate::base::{self, EntityId, GroupId, Home, bucket_of};
+use crate::base::{self, CallContext, EntityId, GroupId, Home, Lineage, bucket_of};
 use crate::codec::tag;
 use crate::entity::LookUp;
 use crate::entity::router::{NewRequest, Router, Submit};
@@ -327,7 +327,7 @@ impl EntityPath {
         let deadline = reply.as_ref().and_then(|reply| reply.deadline());
         let deadline = deadline.unwrap_or_else(|| base::deadline(self.router.settings.ask_timeout));
         let lineage = match &self.router.settings.tracer {
-            None => scope::callers().into(),
+            None => Lineage::new(scope::callers(), CallContext::current().untraced(), None),
             Some(tracer) => tracer
                 .ask(scope::callers(), &Subject { entity_type: self.entity_type, entity: &self.id, tag, body: &body }),
         };

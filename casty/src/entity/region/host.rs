@@ -2,12 +2,16 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use tracing::Span;
 
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
 use crate::actor::HandlerTime;
-use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
+use crate::base::{
+    BoxError, CallContext, EntityId, Level, Lineage, NodeKey, RequestId, SessionId, Work, stable_hash_parts,
+};
 use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
@@ -15,6 +19,7 @@ use crate::entity::orders::{Advice, CallReport, Mark};
 use crate::entity::programs::Lack;
 use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
+use crate::entity::tracer::{Tracer, log_span};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
@@ -146,6 +151,7 @@ impl Surroundings for OnNode {
             cluster_id: self.parts.cluster_id,
             table,
             meters: meters.clone(),
+            tracer: self.router.settings.tracer.clone(),
             has_news: false.into(),
         });
         let Row { version, mut state, events } = row;
@@ -189,6 +195,7 @@ struct CellHost {
     /// `None` if a database keeps the entity.
     table: Option<Weak<Table>>,
     meters: Arc<EntityMeters>,
+    tracer: Option<Tracer>,
     /// Whether the region has reports of the cell that it was not notified of.
     has_news: AtomicBool,
 }
@@ -213,6 +220,20 @@ impl GroupView for CellHost {
 
     fn count_skipped(&self, id: &EntityId, skipped: &Skipped) {
         self.meters.skipped(id, skipped);
+    }
+
+    fn observe(
+        &self,
+        id: &EntityId,
+        work: &Work,
+        lineage: &Lineage,
+        now: &dyn Fn() -> SystemTime,
+    ) -> (Span, CallContext) {
+        let entity_type = self.meters.entity_type();
+        match &self.tracer {
+            Some(tracer) => tracer.observe((entity_type, id), work, lineage, millis(now())),
+            None => (log_span(entity_type, work), lineage.context().clone().untraced()),
+        }
     }
 
     fn entity_type(&self) -> u32 {

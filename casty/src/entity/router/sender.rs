@@ -55,9 +55,13 @@ impl FrameSender {
         }
         if let Call::Request(Request { lineage, .. }) = &mut frame.what
             && !lineage.is_empty()
-            && !self.transport.reads_traces(to)
         {
-            *lineage = Lineage::from(lineage.to_callers().filter(|_| self.transport.is_later(to)));
+            // An earlier release gets only the parts that it can read.
+            if !self.transport.reads_traces(to) {
+                *lineage = Lineage::from(lineage.to_callers().filter(|_| self.transport.is_later(to)));
+            } else if lineage.context().caller().is_some() && !self.transport.reads_caller_names(to) {
+                *lineage = Lineage::new(lineage.to_callers(), lineage.context().called_by(""), None);
+            }
         }
         match way {
             Way::Link => self.transport.post(to, Kind::ENTITY, &mut |out| frame.encode(out)),
@@ -68,7 +72,7 @@ impl FrameSender {
     #[inline]
     pub(super) fn trace(&self, frame: &mut RegionMessage) {
         if let (Some(tracer), Call::Request(request)) = (&self.tracer, &mut frame.what)
-            && request.lineage.context().is_some()
+            && request.lineage.context().trace().is_some()
         {
             tracer.serve(frame.session.entity_type, request);
         }

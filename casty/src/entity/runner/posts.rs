@@ -698,8 +698,7 @@ mod tests {
     fn the_delays_of_a_queue_do_not_add_up_after_a_clock_that_was_ahead() {
         let table = SharedState::new(GroupState::new(Box::new(MemoryState::new())));
         let mut posts = Posts::new(GroupId(1), 1, 64);
-        let message =
-            StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new(), seed: None };
+        let message = StoredMessage::new("", 1, "", Bytes::new());
         let content =
             pack(&StoredPost { entity_type: "b".to_owned(), shard: 0, entity: "b".into(), since: 0, message });
         // An earlier leader has marked the posts, with a clock that was an hour ahead.

@@ -66,7 +66,7 @@ fn setting() -> Setting {
 }
 
 fn message() -> StoredMessage {
-    StoredMessage { name: "m".to_owned(), version: 1, schema: String::new(), body: Bytes::new(), seed: None }
+    StoredMessage::new("m", 1, "", Bytes::new())
 }
 
 fn reminder(planned: u64) -> StoredReminder {

@@ -10,7 +10,7 @@ use super::entity_rows::malformed;
 use super::mirrors::Mark;
 use super::row::{describe_row, row_key};
 use super::{EntityRow, Recorded, RowName, SharedState, rows_prefix};
-use crate::base::{Direction, EntityId, RangeScan, RequestId, Span};
+use crate::base::{CALLER_MARK, Direction, EntityId, RangeScan, RequestId, Span};
 use crate::codec::plain::{Cursor, put_bytes};
 use crate::ledger::{RunRow, Space};
 use crate::storage::{KeyScan, ORDERED};
@@ -112,6 +112,11 @@ impl Subject {
             Cursor(rest).bytes() == id || post.number() == Some(self.shard) && post.bytes() == id
         })
     }
+
+    /// Returns whether stored work has a caller whose name is the id of the entity.
+    fn is_caller_in(&self, content: &[u8]) -> bool {
+        behind(CALLER_MARK.as_bytes(), content).any(|rest| Cursor(rest).bytes() == Some(self.id.as_str().as_bytes()))
+    }
 }
 
 /// Iterates over the bytes behind each occurrence of `part`.
@@ -173,7 +178,8 @@ impl SharedState {
         let prefix = rows_prefix(space, is_narrow.then_some((subject.entity_type, Some(subject.id.as_str()))));
         self.each_row_with(prefix, |key, value| {
             let name = RowName::of_key(space, key).ok_or_else(malformed)?;
-            let is_hit = subject.is(name.entity_type, &name.entity) || is_work && subject.is_addressed_in(value);
+            let is_hit = subject.is(name.entity_type, &name.entity)
+                || is_work && (subject.is_addressed_in(value) || subject.is_caller_in(value));
             if is_hit || subject.has_text_in(key) || subject.has_text_in(value) {
                 let row = EntityRow::decode(value).ok_or_else(malformed)?;
                 let until = matches!(space, Space::Keys | Space::Ended).then_some(row.timing.due);

@@ -7,16 +7,16 @@ use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
 use crate::base::{EntityId, StableMap};
-use crate::ledger::{Action, Kind, Number, RunKey, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
+use crate::ledger::{
+    Action, Kind, Number, RunKey, RunRow, SHOWN_MESSAGE_BYTES_MAX, Space, StoredMessage, StoredPost, StoredReminder,
+    unpack,
+};
 
 /// The most reminders, and the most posts, that a group lists.
 const STUCK_ROWS_MAX: usize = 256;
 
 /// The most reminders that a group counts.
 const STUCK_COUNTED_MAX: usize = 1_000_000;
-
-/// The largest message that is read for an operator.
-const SHOWN_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// A row counts as stuck when it is this late.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
@@ -166,8 +166,8 @@ impl SharedState {
                 Action::Delete => return Ok(None),
             }
         };
-        // A client of an earlier release could not decode a seed.
-        let message = StoredMessage { seed: None, ..message };
+        // A client of an earlier release could not decode a seed or a context.
+        let message = StoredMessage::new(&message.name, message.version, &message.schema, message.body);
         Ok((message.body.len() <= SHOWN_MESSAGE_BYTES_MAX).then_some(message))
     }
 

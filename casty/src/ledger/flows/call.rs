@@ -118,7 +118,7 @@ impl StoredMessage {
 
     /// Returns the message that cancels the child for which this step waits.
     pub(crate) fn cancelling(step: &StepAddress) -> Self {
-        Self { name: CANCEL_CHILD.to_owned(), version: 1, schema: String::new(), body: joined(step, &[]), seed: None }
+        Self::new(CANCEL_CHILD, 1, "", joined(step, &[]))
     }
 
     /// Returns the step whose child this message [cancels](Self::cancelling).
@@ -136,7 +136,7 @@ impl StoredMessage {
     /// Returns the answer to a step that has not succeeded. A call that its handler has refused has a value.
     pub(crate) fn failing(step: StepAddress, failure: &Failure, schema: &str, value: &[u8]) -> Self {
         let body = joined(&(Answer { step, is_err: true }, failure), value);
-        Self { name: FAILED.to_owned(), version: 1, schema: schema.to_owned(), body, seed: None }
+        Self::new(FAILED, 1, schema, body)
     }
 
     /// Turns the message into a call, whose reply is posted back.
@@ -146,13 +146,13 @@ impl StoredMessage {
 
     /// Returns the answer to a step, with a value of this schema.
     pub(crate) fn answering(answer: &Answer, schema: &str, value: &[u8]) -> Self {
-        Self { name: ANSWER.to_owned(), version: 1, schema: schema.to_owned(), body: joined(answer, value), seed: None }
+        Self::new(ANSWER, 1, schema, joined(answer, value))
     }
 
     /// Returns the message that takes the place of this caller's call.
     pub(crate) fn withdrawing(caller: &Caller, refusal: &str) -> Self {
         let body = joined(caller, shortened(refusal).as_bytes());
-        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body, seed: None }
+        Self::new(WITHDRAWAL, 1, "", body)
     }
 
     /// Returns the answer to a withdrawal.
@@ -167,6 +167,10 @@ impl StoredMessage {
 
     pub(crate) fn is_answer(&self) -> bool {
         self.name == ANSWER || self.name == FAILED || self.is_unmade()
+    }
+
+    pub(crate) fn is_failure(&self) -> bool {
+        self.name == FAILED
     }
 
     pub(crate) fn is_undo(&self) -> bool {

@@ -33,7 +33,8 @@ pub(crate) use self::run::{Entry, Form, Kind, OpenStep, RunRow, StepName, Stop, 
 #[cfg(feature = "sim")]
 pub(crate) use self::runs::samples;
 pub(crate) use self::runs::{
-    Batch, Beginning, Cancel, History, ItemState, Items, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
+    Batch, Beginning, Cancel, History, Input, ItemState, Items, Origin, RunKey, StartedBy, Steer, StepEnd, StepRecord,
+    Story, Undo, UndoState,
 };
 pub use self::runs::{CancelCause, Cancelled, FanOutCount, GaveUp, LeftStep, Outcome, Retry, RunState};
 use super::guard::{Act, Effect};
@@ -41,7 +42,7 @@ use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
 use super::{Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
 use super::{MessageOf, ReminderGuard, Seen, Space, StoredMessage, Trigger, Verdict, millis, posts};
-use crate::base::label;
+use crate::base::{CallContext, label};
 use crate::codec::Format;
 
 /// An event in the life of a run, which the metrics count.
@@ -59,13 +60,13 @@ pub(crate) enum RunEvent {
 /// The firing of a flow whose handler runs.
 pub(super) struct FlowFiring {
     /// The name of its row.
-    name: String,
+    pub(super) name: String,
     /// The id of the step whose closure runs.
     pub(super) step_id: InvocationId,
     /// The time for which the run was planned.
     pub(super) began: u64,
     /// The flow whose function or `then` the handler calls. A firing without a handler has none.
-    flow: Option<&'static FlowOf>,
+    pub(super) flow: Option<&'static FlowOf>,
     resume: Resume,
     /// The run as it was before this firing.
     before: Standing,
@@ -126,6 +127,11 @@ impl FlowFiring {
             fallback: None,
             beginning: None,
         }
+    }
+
+    /// Returns the context of its run, until the handler has taken the run.
+    pub(super) fn context(&self) -> CallContext {
+        self.resumed.as_ref().map(|run| run.row.context()).unwrap_or_default()
     }
 
     /// Returns whether the entity was deleted before this firing.
@@ -258,6 +264,7 @@ impl Ledger {
         let firing = self.flow_firing_mut().filter(|firing| firing.flow.is_some_and(|flow| flow.tag == tag))?;
         let mut run = firing.resumed.take()?;
         let listed = firing.flow?.steps;
+        run.row.join_trace(self.owner.context());
         if run.plan == runs::Plan::Begin {
             self.attempt(|ledger| ledger.end_pause(&mut run.row, millis(now)));
             run.plan = runs::Plan::Continue;

@@ -28,6 +28,9 @@ const NAMED_KEYS: &str = "named keys";
 /// Follows the form of an interrupted run. No starter begins with this byte. Level 4.
 const INTERRUPTED: u8 = 0x80;
 
+/// Precedes the origin of a run, which stands before its starter. Level 4.
+const ORIGIN: u8 = 0x81;
+
 /// The content of a run's row. It begins like that of an open firing, so it can also be read as one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunRow {
@@ -290,7 +293,7 @@ impl RunRow {
         next: Option<StoredReminder>,
         level: u16,
     ) -> Self {
-        let header = StoredMessage { schema: String::new(), body: Bytes::new(), seed: None, ..message.clone() };
+        let header = StoredMessage::new(&message.name, message.version, "", Bytes::new());
         let mut row = Self {
             reminder: StoredReminder {
                 planned: reminder.planned,
@@ -336,6 +339,11 @@ impl RunRow {
                 course.is_interrupted = true;
                 rest = after;
             }
+            if let [ORIGIN, after @ ..] = rest {
+                let (origin, length) = decode_prefix(after)?;
+                course.origin = Some(origin);
+                rest = &after[length..];
+            }
             if !rest.is_empty() {
                 course.starter = Some(decode(std::mem::take(&mut rest))?);
             }
@@ -364,6 +372,10 @@ impl RunRow {
         if self.is_interrupted() {
             out.push(INTERRUPTED);
         }
+        if let Some(origin) = self.origin() {
+            out.push(ORIGIN);
+            let _ = encode_into(origin, &mut out);
+        }
         if let Some(starter) = self.starter() {
             let _ = encode_into(&starter, &mut out);
         }
@@ -382,8 +394,8 @@ impl RunRow {
     pub(crate) fn message(&self, transcript: &Bytes) -> Option<StoredMessage> {
         let Entry { schema, value, .. } = Entry::all(transcript).next()?;
         let (name, version) = self.flow();
-        let schema = str::from_utf8(schema).ok()?.to_owned();
-        Some(StoredMessage { name: name.to_owned(), version, schema, body: transcript.slice_ref(value), seed: None })
+        let schema = str::from_utf8(schema).ok()?;
+        Some(StoredMessage::new(name, version, schema, transcript.slice_ref(value)))
     }
 
     /// Adds the undo of the call that is open.
@@ -502,13 +514,7 @@ mod tests {
     use crate::ledger::{OpenFiring, When, unpack_with};
 
     fn begin() -> (RunRow, StoredMessage) {
-        let message = StoredMessage {
-            name: "m".to_owned(),
-            version: 2,
-            schema: "u8".to_owned(),
-            body: vec![7].into(),
-            seed: None,
-        };
+        let message = StoredMessage::new("m", 2, "u8", vec![7].into());
         let reminder = StoredReminder { planned: 5, when: When::now(), action: Action::Handle(message.clone()) };
         let next = StoredReminder { planned: 9, when: When::now(), action: Action::Delete };
         (RunRow::begin(InvocationId::of(&[]), &reminder, &message, Some(next), Level::NEWEST), message)

@@ -12,7 +12,7 @@ use super::{
     Caller, Closed, History, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload,
 };
 use super::{Refusal, Route, Rule, Seed, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
-use crate::base::Level;
+use crate::base::{CallContext, Level};
 
 /// The most posts of one handler.
 const POSTS_MAX: usize = 1_024;
@@ -64,7 +64,7 @@ impl Ledger {
     /// Adds a post to the next record.
     pub(crate) fn post(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
         let seed = self.next_seed(Route::Post(&to), &message, now);
-        self.post_seeded(to, StoredMessage { seed, ..message }, now)
+        self.post_seeded(to, StoredMessage { seed, context: self.owner.context(), ..message }, now)
     }
 
     /// Works like [`post`](Self::post), for a message that has its seed already or needs none.
@@ -90,7 +90,11 @@ impl Ledger {
 
     /// Returns about how many bytes the operations and the posts of the next record have so far.
     pub(super) fn drafted_bytes(&self) -> usize {
-        let posts = self.draft.iter().flat_map(|draft| &draft.own.posts).map(|post| post.message.body.len());
+        let posts = self
+            .draft
+            .iter()
+            .flat_map(|draft| &draft.own.posts)
+            .map(|post| post.message.body.len() + post.message.context.bytes());
         self.drafted().map(Operation::bytes).chain(posts).sum()
     }
 
@@ -122,6 +126,7 @@ impl Ledger {
         if !self.has_seeds() {
             // An earlier release could not read the row.
             message.seed = None;
+            message.context = CallContext::NONE;
         }
         Ok(StoredPost { entity_type, shard, entity, since, message })
     }

@@ -257,10 +257,11 @@ impl Ledger {
     }
 
     /// Leaves the running reminder open until a future has ended.
-    pub(crate) fn complete_later(&mut self, future: CompletingFuture) -> Result<(), Refusal> {
+    pub(crate) fn complete_later(&mut self, future: CompletingFuture, now: SystemTime) -> Result<(), Refusal> {
         if self.firing().is_none_or(|firing| firing.is_result) {
             return Err(Rule::CompleteLaterWithoutFiring.into());
         }
+        let future = self.observed_call(future, "attempt", None, now);
         match self.draft().own.completing.get_mut().replace(Completing::later(future)) {
             Some(_) => Err(Rule::CompleteLaterTwice.into()),
             None => Ok(()),

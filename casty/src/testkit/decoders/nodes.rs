@@ -10,7 +10,7 @@ use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::base::{
-    Caller, Direction, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, Span, TraceContext,
+    CallContext, Caller, Direction, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, Span,
 };
 use crate::codec::decode;
 use crate::entity::controls::Controls;
@@ -27,8 +27,8 @@ use crate::entity::{
 use crate::ledger::{
     self, Action, Amendment, Answer, Chain, Entry, FollowUp, History, InvocationId, KeyGuard, Kind, Number, OpenFiring,
     OpenStep, Operation, PostGuard, PostRange, Put, Refusal, ReminderGuard, Replacement, RunRow, RunState, Source,
-    Space, Stamp, Steer, StepAddress, StepName, Stop, StoredMessage, StoredPost, StoredReminder, StoredReply, When,
-    samples,
+    Space, Stamp, Steer, StepAddress, StepName, Stop, StoredMessage, StoredPost, StoredReminder,
+    StoredReply, When, samples,
 };
 use crate::net::{Member, Role};
 use crate::node::cluster::meta::archive::{Change, Progress, Verified};
@@ -191,10 +191,11 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
     };
     let calls = [
         Call::Open { leader: leader(), epoch: 2, first: 5, fresh: 6 },
-        request(None, None),
+        request(None, CallContext::NONE),
         Call::Skip { sequence: 5 },
-        request(Some([caller.clone()].into()), None),
-        request(Some([caller].into()), TraceContext::new("00-trace-span-01", "a=b")),
+        request(Some([caller.clone()].into()), CallContext::NONE),
+        request(Some([caller].into()), samples::context().called_by("")),
+        request(None, samples::context()),
         Call::InUse { leader: leader(), epoch: 2, sessions: vec![(2, 3)] },
     ];
     let encoded = |what| {
@@ -277,8 +278,7 @@ fn span() -> Span {
 
 pub(super) fn guards() -> Vec<Vec<u8>> {
     let (number, name, body) = (Number { term: 4, count: 300 }, "name".to_owned(), Bytes::from_static(b"body"));
-    let message =
-        StoredMessage { name: name.clone(), version: 2, schema: "u8".to_owned(), body: body.clone(), seed: None };
+    let message = StoredMessage::new(&name, 2, "u8", body.clone());
     let range = PostRange { source: Source { family: 3, bucket: 7 }, after: Number::default(), number };
     let post = StoredPost {
         entity_type: name.clone(),
@@ -329,6 +329,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
         [&[20], &*samples::scheduled(run_row()).pack()].concat(),
+        [&[20], &*samples::with_origin(run_row()).pack()].concat(),
+        encoded(&(13_u8, message.clone().within(samples::context()))),
         [&[20], &*samples::interrupted(run_row()).pack()].concat(),
         report(None, Advice::Continue),
         report(Some(CallEnd::Answered(message.clone())), Advice::Interrupt),
@@ -371,7 +373,7 @@ pub(super) fn run_row() -> RunRow {
 
 fn run_row_of(level: u16) -> RunRow {
     let body = Bytes::from_static(b"body");
-    let message = StoredMessage { name: "name".to_owned(), version: 2, schema: "u8".to_owned(), body, seed: None };
+    let message = StoredMessage::new("name", 2, "u8", body);
     let mut run = RunRow::begin(InvocationId::of(&[]), &deletion(1 << 40), &message, Some(deletion(1 << 41)), level);
     run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
     run.open = Some(open_call());
@@ -415,18 +417,18 @@ fn findings_of_runs() -> [Found; 3] {
         is_stuck: true,
         left: 300,
     };
+    let view = RunView { history: history.clone(), stuck: Some("why".to_owned()), has_failed: true };
     [
-        Found::Progress(RunProgress::Ended(history.clone().into())),
+        Found::Progress(RunProgress::Ended(history.into())),
         Found::RunList(RunPage { runs: vec![line], rest: Some(span()) }),
-        Found::Run(Some(RunView { history, stuck: Some("why".to_owned()), has_failed: true })),
+        Found::Run(Some(view)),
     ]
 }
 
 fn findings_of_operators() -> [Found; 3] {
     let body = Bytes::from_static(b"body");
     let sizes = Sizes { entities: 300, bytes: 1 << 40, largest: vec![((2, "alice".into()), 300)] };
-    let message =
-        StoredMessage { name: "pay".to_owned(), version: 2, schema: "u8".to_owned(), body: body.clone(), seed: None };
+    let message = StoredMessage::new("pay", 2, "u8", body.clone());
     [
         Found::Sizes(sizes, Some(b"bob".to_vec())),
         Found::Message(Some(message)),

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
-use crate::base::{BoxError, stable_hash};
+use crate::base::{BoxError, stable_hash, with_caller};
 use crate::entity::EntityTypeError;
 use crate::node::Node;
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
@@ -72,7 +72,7 @@ impl Scenario {
     pub fn rush(&mut self) {
         let rush = Rush::draw(stable_hash(&self.seed().to_le_bytes()));
         self.configure(|_, config| config.outbox_posts(Rush::OUTBOX_POSTS));
-        self.client(move |client| rush.run(client));
+        self.client(move |client| with_caller("buyer", rush.run(client)));
         self.client(Rush::watch);
         self.finally(WORK_FINISHES, Rush::check_finished);
         self.count_runs();
@@ -129,7 +129,7 @@ impl Scenario {
         });
         let [of_nodes, of_clients, of_check] = std::array::repeat(Agents::default());
         self.configure(move |_, config| of_nodes.configure(config));
-        self.client(move |client| of_clients.clone().run(client));
+        self.client(move |client| with_caller("agent", of_clients.clone().run(client)));
         self.finally("each run ends, and its outcome is true", move |client| of_check.clone().check(client));
     }
 

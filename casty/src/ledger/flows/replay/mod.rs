@@ -181,6 +181,11 @@ impl Replay {
         self.run.row.course().map(|course| course.key).unwrap_or_default()
     }
 
+    /// Returns the name of the caller that the run has stored.
+    pub(crate) fn caller(&self) -> Option<String> {
+        self.run.row.context().caller().map(ToString::to_string)
+    }
+
     pub(crate) fn has_halted(&self) -> bool {
         self.halt.is_some()
     }
@@ -565,7 +570,7 @@ impl Replay {
         let caller = ledger.caller(self.address());
         let posted = post.and_then(|(to, message)| {
             let message = message.caused_by(Seed::from(self.id(step.name)), Route::Post(&to));
-            ledger.post_seeded(to, message.called_by(&caller?), self.now)
+            ledger.post_seeded(to, message.called_by(&caller?).within(self.run.row.context()), self.now)
         });
         match posted {
             Ok(()) => self.open(step, millis(self.now + STUCK_AFTER)),
@@ -671,6 +676,12 @@ impl Replay {
     /// Adds the effects of a firing that has halted in an open step to its record.
     pub(super) fn suspend(self, ledger: &mut Ledger, halt: Halt) -> Result<(), Refusal> {
         let Resumed { name, number, row, .. } = self.run;
+        let observed = |call: Completing| {
+            let kind = if row.undoing().is_some() { "undo" } else { "attempt" };
+            let step = row.open.as_ref().map(|open| &*open.name);
+            Completing { future: ledger.observed_call(call.future, kind, step, self.now), ..call }
+        };
+
         match halt {
             Halt::Waits(due) => {
                 // The deadline of the run may come first. A past time would make an overdue run look stuck.
@@ -678,8 +689,12 @@ impl Replay {
                 ledger.suspend_run(&name, row, due);
                 Ok(())
             }
-            Halt::Runs(future) => ledger.run_step(&name, number, future),
+            Halt::Runs(future) => {
+                let future = observed(future);
+                ledger.run_step(&name, number, future)
+            }
             Halt::Offers(future) => {
+                let future = observed(future);
                 ledger.offer_step(&name, row, millis(self.now), future);
                 Ok(())
             }

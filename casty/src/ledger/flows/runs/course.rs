@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rate::Pause;
 use super::schedule::Starter;
-use super::{At, Cancel, CancelCause, Fan, GaveUp, Note, Order, Retry, RunKey};
+use super::{At, Cancel, CancelCause, Fan, GaveUp, Note, Order, Origin, Retry, RunKey};
 use crate::base::Level;
 use crate::base::line;
 use crate::codec::{DecodeError, encode_transient};
@@ -52,11 +52,13 @@ pub(crate) struct Course {
     pub(crate) was_bound: bool,
     /// Whether the open step follows an `added`.
     pub(crate) is_added: bool,
-    /// From level 4 on, this and the next field end the row if they are set.
+    /// From level 4 on, this and the next fields end the row if they are set.
     #[serde(skip)]
     pub(crate) starter: Option<Starter>,
     #[serde(skip)]
     pub(crate) is_interrupted: bool,
+    #[serde(skip)]
+    pub(crate) origin: Option<Origin>,
 }
 
 /// How a call or an attempt is taken back.

@@ -7,6 +7,7 @@
 use std::time::SystemTime;
 
 use super::{Plan, RunKey};
+use crate::base::may_log;
 use crate::ledger::flows::{FlowFiring, Replay, Resumed};
 use crate::ledger::{KeyGuard, Ledger, Refusal, Space, StoredMessage, Trigger, millis};
 
@@ -36,6 +37,10 @@ impl Ledger {
         };
         let firing = FlowFiring { flow: Some(flow), beginning: Some(beginning), ..FlowFiring::new(&run) };
         self.draft().trigger = Some(Trigger::Flow(Box::new(firing)));
+        if may_log() {
+            // The run did not exist when the span of this handler was created.
+            tracing::Span::current().record("run", tracing::field::display(key));
+        }
         Some(Replay::new(run, flow.steps, self.group.level(), now))
     }
 

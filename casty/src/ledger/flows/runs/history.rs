@@ -1,4 +1,4 @@
-//! The history of a run. An operator reads it from an open run, and it is all that remains of an ended one.
+//! The history of a run. An operator reads it from an open run, and it remains of an ended one.
 
 use std::fmt;
 
@@ -300,7 +300,7 @@ impl StepRecord {
     }
 
     /// Returns whether the run waits for this step, or for its undo.
-    fn is_present(&self) -> bool {
+    pub(crate) fn is_present(&self) -> bool {
         self.end.is_none() || self.undo.as_ref().is_some_and(|undo| undo.state == UndoState::UnderWay)
     }
 
@@ -451,6 +451,12 @@ impl History {
         }
     }
 
+    /// Returns the schema and the bytes of the value in a transcript, if its flow has returned.
+    pub(crate) fn result_in(transcript: &Bytes) -> Option<(String, Bytes)> {
+        let result = Entry::all(transcript).find(|entry| entry.step.kind == Kind::Result)?;
+        Some((String::from_utf8_lossy(result.schema).into_owned(), transcript.slice_ref(result.value)))
+    }
+
     /// Returns the history of a run that has made its last undo.
     pub(super) fn of_ended(run: &RunRow, transcript: &Bytes, now: u64) -> Self {
         let state = match run.undoing().map(|undoing| undoing.ending) {
@@ -458,8 +464,7 @@ impl History {
             Some(Ending::Failed) => RunState::Failed,
             Some(Ending::Cancelled | Ending::Abandoned) | None => RunState::Cancelled,
         };
-        let result = Entry::all(transcript).find(|entry| entry.step.kind == Kind::Result);
-        let result = result.map(|it| (String::from_utf8_lossy(it.schema).into_owned(), transcript.slice_ref(it.value)));
+        let result = Self::result_in(transcript);
         let history = Self { ended: Some(now), skippable: None, result, ..Self::of(run, transcript, state) };
         let is_skipped = |step: &PastStep<'_>| step.undone.as_ref().is_some_and(|(it, _)| it.end != StepEnd::Succeeded);
         let has_doubtful_item = |step: &PastStep<'_>| {

@@ -71,8 +71,7 @@ impl Batch {
             );
         }
 
-        let none =
-            || StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new(), seed: None };
+        let none = || StoredMessage::new("", 1, "", Bytes::new());
         let message = posts.first().map_or_else(none, |(_, message)| message.clone());
         let items =
             posts.into_iter().map(|(to, message)| Unposted { to, body: message.body, seed: message.seed }).collect();
@@ -250,9 +249,11 @@ impl Ledger {
         {
             let Unposted { to, body, seed } = self.item(name, run, item, &mut read)?;
             let seed = run.seed_of_post(item, seed);
-            let Some(fan) = run.fan_mut() else { break };
+            let Some(fan) = run.fan() else { break };
             let call = call_of(&fan.message, body, &self.caller(step.clone().of_item(item))?, is_undo);
+            let call = call.within(run.context());
             bytes += Operation::HEADER_BYTES + to.entity.as_str().len() + call.schema.len() + call.body.len();
+            bytes += call.context.bytes();
             if bytes > FILL_BYTES && (self.has_posted() || self.drafted_bytes() + run.tail.len() > FILL_BYTES / 8) {
                 // The run stays due, and its next record has room for the item.
                 break;

@@ -27,12 +27,17 @@ pub(crate) struct RunKey(
 
 impl RunKey {
     /// Returns the key that precedes all keys of a flow. It names the row of the flow's [queue](super::queue).
-    pub(super) fn of_queue(flow: u32) -> Self {
+    pub(crate) fn of_queue(flow: u32) -> Self {
         Self(flow, 0, 0)
     }
 
     pub(crate) fn flow(self) -> u32 {
         self.0
+    }
+
+    /// Returns its time in milliseconds. The run has begun then, or earlier if the time had gone back.
+    pub(crate) fn time(self) -> u64 {
+        self.1 >> 16
     }
 
     /// Returns the key of the next run of the same flow.

@@ -23,6 +23,7 @@ mod retry;
 #[cfg(feature = "sim")]
 pub(crate) mod samples;
 mod schedule;
+mod story;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +43,7 @@ pub(crate) use self::key::RunKey;
 pub(in crate::ledger) use self::past::{Note, step_with_undo};
 pub(in crate::ledger) use self::plan::Plan;
 pub use self::retry::{GaveUp, Retry};
+pub(crate) use self::story::{Input, Origin, StartedBy, Story};
 use super::RunRow;
 use crate::ledger::{Operation, Space, posts, unpack};
 

@@ -4,8 +4,8 @@ use std::time::SystemTime;
 
 use super::course::Ending;
 use super::past::{PastStep, past_steps};
-use super::{At, Batch, History, Item, Order, RunState, STUCK_AFTER, StepEnd};
-use crate::base::label;
+use super::{At, Batch, History, Item, Order, RunState, STUCK_AFTER, StepEnd, Story};
+use crate::base::{Level, label};
 use crate::codec::decode;
 use crate::ledger::flows::{
     Entry, Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, StepName, opening, page_name,
@@ -13,7 +13,7 @@ use crate::ledger::flows::{
 use crate::ledger::guard::{Act, Effect};
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
-use crate::ledger::{Route, Seed, millis, pack};
+use crate::ledger::{Route, Seed, millis, pack_with};
 
 /// The task of the next record of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -203,7 +203,7 @@ impl Ledger {
                 });
                 let step = StepAddress { name: run.name.clone(), run: run.row.id, place: run.row.place() };
                 // A try that fails is rolled back, so all tries can have one seed.
-                let undo = undo.caused_by(run.seed_of_step()?, Route::Undo(&to));
+                let undo = undo.caused_by(run.seed_of_step()?, Route::Undo(&to)).within(run.row.context());
                 self.post_of_step(to, undo.undone_by(&self.caller(step)?), millis(now))?;
             }
             Plan::FanOut(batch) => {
@@ -238,8 +238,12 @@ impl Ledger {
         let history = History::of_ended(&run.row, &run.transcript, now);
         // The runs of one second expire together, in one log entry.
         let expiry = (now + course.keep + 1).next_multiple_of(1_000);
+        let rules = FlowOf::find(self.handlers.flows, run.message.tag()).and_then(|flow| flow.rules);
+        let keeps_input = rules.is_some_and(|rules| rules.keeps_input);
+        let story =
+            (self.group.level() >= Level::STORIES).then(|| Story::of(&run.row, &run.transcript, &history, keeps_input));
         // A scan reads the spaces in the order in which a run passes them. It misses no run if the new row comes first.
-        self.push(Operation::put(Space::Ended, &run.name, expiry, pack(&history)));
+        self.push(Operation::put(Space::Ended, &run.name, expiry, pack_with(&history, story.as_ref())));
         self.push(Operation::forget(&run.name));
         self.leave_queue(course, now)?;
         self.answer_parent(course, &history, now)?;

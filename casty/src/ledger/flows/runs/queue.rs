@@ -9,7 +9,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::rate::Pace;
-use super::{Cancel, CancelCause, Course, RunKey};
+use super::{Cancel, CancelCause, Course, Origin, RunKey};
 use crate::base::{Direction, RangeScan, Span, stable_hash};
 use crate::ledger::flows::limits::STEP_VALUE_BYTES_MAX;
 use crate::ledger::flows::{Form, RunEvent, RunRow, no_flow};
@@ -89,7 +89,9 @@ impl Ledger {
         let parent = self.adopt(key);
         let is_child = parent.is_some();
         let starter = self.starter_of(message);
-        run.form = Form::Run(Box::new(Course { key, has_then, keep, deadline, parent, starter, ..Course::default() }));
+        let origin = Origin::of_next_run(self, flow);
+        let course = Course { key, has_then, keep, deadline, parent, starter, origin, ..Course::default() };
+        run.form = Form::Run(Box::new(course));
         if queue.queued == 0 && queue.has_turn(self.turns_of(flow.family)) {
             queue.passed = key;
             self.open_run(&mut queue, run, true, now);

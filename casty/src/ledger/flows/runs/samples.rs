@@ -5,7 +5,9 @@ use super::fan::Fan;
 use super::queue::Queue;
 use super::rate::Pause;
 use super::schedule::Starter;
+use super::story::{FinishedItem, Input, Origin, StartedBy, Story};
 use super::{Cancel, CancelCause, Course, History, RunKey, StepEnd, Undo};
+use crate::base::{CallContext, TraceContext};
 use crate::codec::{decode, encode};
 use crate::ledger::flows::{Caller, Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
 use crate::ledger::{InvocationId, StoredMessage};
@@ -63,6 +65,28 @@ pub(crate) fn scheduled(released: RunRow) -> RunRow {
 pub(crate) fn interrupted(released: RunRow) -> RunRow {
     let mut run = scheduled(released);
     run.interrupt();
+    run
+}
+
+pub(crate) fn context() -> CallContext {
+    CallContext::NONE.called_by("ann").traced(TraceContext::new("00-trace-span-01", "a=b"), 1 << 40)
+}
+
+pub(crate) fn story() -> Story {
+    let by = StartedBy::Run("order".to_owned(), "bob".into(), KEY.to_string());
+    Story {
+        origin: Some(Origin { by, handler: Some("shop::Pay".to_owned()), context: context() }),
+        input: Input::Kept(StoredMessage::new("name", 2, "u8", vec![7].into())),
+        timed_out: vec![300],
+        items: vec![FinishedItem { place: 2, target: ("account".to_owned(), "bob".into()), has_succeeded: true }],
+    }
+}
+
+pub(crate) fn with_origin(released: RunRow) -> RunRow {
+    let mut run = interrupted(released);
+    if let Some(course) = run.course_mut() {
+        course.origin = story().origin;
+    }
     run
 }
 

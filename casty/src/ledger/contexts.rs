@@ -1,0 +1,79 @@
+//! Describes stored work for its spans, and passes its [context](CallContext) on to its handler and its attempts.
+//!
+//! A post stores the context of its handler, and a run that of the handler which has started it. The calls, children
+//! and undos of a run get the run's context, because some of their records have no handler. Reminders store none: they
+//! can wait for years, and would keep a caller's name for that long.
+
+use std::time::SystemTime;
+
+use futures_util::FutureExt;
+use tracing::Span;
+
+use super::flows::FlowFiring;
+use super::{Caller, CompletingFuture, Guard, Ledger, Opening, RunKey, StoredMessage, Trigger};
+use crate::base::{CallContext, Lineage, Work, may_log};
+
+impl Ledger {
+    /// Returns the lineage for the handler of a post or a run, if it needs one.
+    pub(crate) fn lineage_of(&self, guard: &Guard, opening: &Opening) -> Option<Lineage> {
+        let context = match (&opening.trigger, guard) {
+            (Trigger::Flow(firing), _) => firing.context(),
+            (_, Guard::Post(guard, _)) => guard.message.context.clone(),
+            _ => return None,
+        };
+        if context.is_empty() && !may_log() {
+            return None;
+        }
+
+        let message = self.handlers.name_in_logs(opening.tag);
+        let called_by = |kind, caller: &Caller| Work {
+            run: Some(RunKey::shown(caller.step.row().as_bytes())),
+            ..Work::new(kind, message)
+        };
+        let work = match &opening.trigger {
+            Trigger::Flow(firing) => self.work_of(firing, "resume"),
+            Trigger::Child(_, parent) => called_by("child", parent),
+            Trigger::Post(_, Some(called)) => called_by(if called.is_undo { "undo" } else { "call" }, &called.caller),
+            _ => Work::new("post", message),
+        };
+        Some(Lineage::of_stored(work, context))
+    }
+
+    /// Gives a call to another system its span, and the context of the running handler.
+    pub(super) fn observed_call(
+        &self,
+        call: CompletingFuture,
+        kind: &'static str,
+        step: Option<&str>,
+        now: SystemTime,
+    ) -> CompletingFuture {
+        let context = self.owner.context();
+        if context.is_empty() && !may_log() {
+            return call;
+        }
+
+        let work = match self.flow_firing() {
+            Some(firing) => Work { step: step.map(str::to_owned), ..self.work_of(firing, kind) },
+            None => Work::new(kind, self.owner.handler()),
+        };
+        let (span, context) = self.group.observe(self.id(), &work, &Lineage::new(None, context, None), &|| now);
+        let call = call.inspect(|ended| {
+            // The error is left out, because it can quote values.
+            if ended.as_ref().map_or(true, StoredMessage::is_failure) {
+                Span::current().record("otel.status_description", "the attempt has failed");
+            }
+        });
+        context.around(span, call.boxed())
+    }
+
+    fn work_of(&self, firing: &FlowFiring, kind: &'static str) -> Work {
+        let message = firing.flow.map_or("", |flow| self.handlers.name_in_logs(flow.tag));
+        Work { run: Some(RunKey::shown(firing.name.as_bytes())), ..Work::new(kind, message) }
+    }
+}
+
+impl StoredMessage {
+    pub(crate) fn within(self, context: CallContext) -> Self {
+        Self { context, ..self }
+    }
+}
