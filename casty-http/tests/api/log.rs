@@ -16,7 +16,10 @@ impl Log {
         static INSTALLED: Once = Once::new();
         INSTALLED.call_once(|| {
             let subscriber = tracing_subscriber::fmt().with_span_events(FmtSpan::CLOSE).with_ansi(false);
-            subscriber.with_env_filter("casty_http=trace").with_writer(|| Self).init();
+            subscriber
+                .with_env_filter("casty_http=trace,casty::handler=info,api::contexts=info")
+                .with_writer(|| Self)
+                .init();
         });
         Self
     }

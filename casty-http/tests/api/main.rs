@@ -6,6 +6,7 @@ mod access;
 mod bank;
 mod calls;
 mod client;
+mod contexts;
 mod endpoints;
 mod flows;
 mod following;

@@ -1,6 +1,8 @@
 //! The tests of the example `traces`. They share its subscriber, so each has traces of its own.
 #![allow(clippy::unwrap_used)]
 
+mod durable;
+
 use std::sync::Once;
 use std::time::Duration;
 
@@ -11,6 +13,8 @@ use tokio::time::timeout;
 use super::*;
 
 const PATIENCE: Duration = Duration::from_secs(60);
+
+static SUBSCRIBER: Once = Once::new();
 
 const WHOLE: [&str; 9] = [
     "request",
@@ -25,7 +29,6 @@ const WHOLE: [&str; 9] = [
 ];
 
 async fn cluster(configure: impl Fn(usize, NodeConfig) -> NodeConfig) -> (Vec<Node>, Entities<Account>) {
-    static SUBSCRIBER: Once = Once::new();
     SUBSCRIBER.call_once(install_subscriber);
     let (nodes, accounts) =
         start_nodes(|number, config| configure(number, config.election_timeout(Duration::from_secs(2)))).await.unwrap();
