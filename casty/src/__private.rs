@@ -29,7 +29,7 @@ pub use crate::actor::{
     WireMessage, WireReply,
 };
 pub use crate::base::{BoxError, EntityId};
-pub use crate::cell::{EndRun, HandlesFlow, Run, RunId, end_run, handle_run};
+pub use crate::cell::{EndRun, HandlesFlow, Run, RunId, end_run, handle_run, show_result};
 pub use crate::cell::{Flow, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
 pub use crate::cell::{FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
 pub use crate::codec::described::SelfDescribing;

@@ -21,8 +21,9 @@ pub use crate::node::ops::monitor::inspect::entities::{
 };
 pub use crate::node::ops::monitor::inspect::flows::{FlowCount, FlowList, RunReport, StepReport};
 pub use crate::node::ops::monitor::inspect::outcomes::{OutcomeCount, OutcomeList};
+pub use crate::node::ops::monitor::inspect::run_lists::{RunList, RunQuery, RunSummary};
 pub use crate::node::ops::monitor::inspect::runs::{
-    CancelReport, ItemCounts, ItemDetails, RunDetails, RunList, RunName, RunQuery, RunSummary, StepDetails, UndoDetails,
+    CancelReport, ItemCounts, ItemDetails, RunDetails, RunName, RunStart, StepDetails, UndoDetails,
 };
 pub use crate::node::ops::monitor::inspect::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
 pub use crate::node::ops::monitor::inspect::top::{

@@ -10,7 +10,7 @@ use casty::archive::{At, UnpackedPoint};
 use casty::durable::ScanError;
 use casty::monitor::{
     EntityDiff, EntityReport, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
-    Monitor, MonitorError, Overwritten,
+    Monitor, MonitorError, Overwritten, RunSummary,
 };
 use casty::text::{label, line};
 use futures_util::TryStreamExt;
@@ -93,6 +93,8 @@ pub(super) struct Imported {
 pub(super) struct Deleted {
     reminders: Option<Vec<String>>,
     flows: Option<Vec<StoppedFlow>>,
+    runs: Vec<RunSummary>,
+    has_more_runs: bool,
 }
 
 /// A run that a delete stops. It posts the undos of its calls.
@@ -112,7 +114,7 @@ impl Deleted {
             flows.push(StoppedFlow { name: run.name, called: called.collect() });
         }
         let reminders = entity.reminders.into_iter().map(|reminder| reminder.name).collect();
-        Self { reminders: Some(reminders), flows: Some(flows) }
+        Self { reminders: Some(reminders), flows: Some(flows), runs: entity.runs, has_more_runs: entity.has_more_runs }
     }
 }
 

@@ -11,7 +11,8 @@ use serde::de::value::Error as ValueError;
 use serde::{Deserialize, Serialize};
 
 use super::audit::Audit;
-use super::call::{Answer, Call, accepted, ok, to_the_end};
+use super::call::{Answer, Call, accepted, blocking, ok, to_the_end};
+use super::state::Run;
 use crate::body::invalid;
 use crate::problem::Problem;
 
@@ -33,6 +34,14 @@ struct Filter {
     step: Option<String>,
     /// A list with commas.
     state: Option<String>,
+    #[serde(default)]
+    newest_first: bool,
+    since_ms: Option<u64>,
+    until_ms: Option<u64>,
+    run: Option<String>,
+    parent_type: Option<String>,
+    parent_id: Option<String>,
+    parent_run: Option<String>,
     limit: Option<usize>,
     after_type: Option<String>,
     after_id: Option<String>,
@@ -84,7 +93,14 @@ pub(super) async fn list(call: Call) -> Answer {
 }
 
 pub(super) async fn show(call: Call) -> Answer {
-    ok(&call.monitor.run(&call.query::<OfRun>()?.into_name()).await?)
+    let details = call.monitor.run(&call.query::<OfRun>()?.into_name()).await?;
+    blocking(move || {
+        // The work continues if the caller has gone.
+        let _permit = call.permit;
+        let shown = call.config.shown.get(&details.name.entity_type);
+        ok(&Run::new(&call.monitor, details, shown.map(|shown| &**shown)))
+    })
+    .await?
 }
 
 pub(super) async fn cancel_runs(call: Call) -> Answer {
@@ -114,11 +130,19 @@ impl Filter {
                 wrong("a `state` is `queued`, `open`, `undoing`, `succeeded`, `failed` or `cancelled`")
             })?);
         }
-        query.after = match (self.after_type, self.after_id, self.after_run) {
-            (Some(entity_type), Some(id), Some(run)) => Some(RunName::new(entity_type, id, run)),
-            (None, None, None) => None,
-            _ => return Err(wrong("`after_type`, `after_id` and `after_run` come together")),
+
+        let name = |prefix: &str, parts: [Option<String>; 3]| match parts {
+            [Some(entity_type), Some(id), Some(run)] => Ok(Some(RunName::new(entity_type, id, run))),
+            [None, None, None] => Ok(None),
+            _ => Err(wrong(&format!("`{prefix}_type`, `{prefix}_id` and `{prefix}_run` come together"))),
         };
+        query.after = name("after", [self.after_type, self.after_id, self.after_run])?;
+        query.parent = name("parent", [self.parent_type, self.parent_id, self.parent_run])?;
+
+        query.newest_first = self.newest_first;
+        query.since_ms = self.since_ms;
+        query.until_ms = self.until_ms;
+        query.run = self.run;
         query.entity_type = self.r#type;
         query.id = self.id.map(Into::into);
         query.flow = self.flow;

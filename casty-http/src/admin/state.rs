@@ -1,10 +1,10 @@
-//! Decides which values of an entity's state an operator sees.
+//! Decides which values of an entity's state and work an operator sees.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use casty::actor::{FromId, Registered};
-use casty::monitor::{AuditList, EntityReport, JsonLines, MonitorError, StuckMessage};
+use casty::monitor::{AuditList, EntityReport, JsonLines, Monitor, MonitorError, RunDetails, StuckMessage};
 use casty::state::{Persistent, ShowFields};
 use casty::text::label;
 use serde::Serialize;
@@ -15,7 +15,7 @@ use super::json::to_json;
 /// The most bytes of JSON for the fields of one entity. They share it equally.
 const SHOWN_BYTES_MAX: usize = 1 << 20;
 
-/// The most bytes of JSON for the message of stuck work.
+/// The most bytes of JSON for the message of stuck work, and for the input or the result of a run.
 const SHOWN_CONTENT_BYTES_MAX: usize = 4 << 10;
 
 /// The persistent fields whose values [`Admin::show_state`](crate::Admin::show_state) shows.
@@ -29,7 +29,7 @@ pub struct Show {
 }
 
 impl Show {
-    /// Shows all fields, also those that the program gets later, and the messages of stuck work for these entities.
+    /// Shows all fields, also those that the program gets later, and the [messages](Self::and_messages) of these entities.
     pub fn all() -> Self {
         Self { names: BTreeSet::new(), shows_named: false, shows_messages: true }
     }
@@ -44,8 +44,8 @@ impl Show {
         Self { shows_named: true, ..Self::all_except(fields) }
     }
 
-    /// Also shows the messages of stuck work for these entities. Only [`all`](Self::all) does so by itself, because a message may carry the
-    /// value of a field that is not shown.
+    /// Also shows the messages of stuck work for these entities, and the inputs and results of their runs. Only
+    /// [`all`](Self::all) does so by itself, because they may carry the value of a field that is not shown.
     pub fn and_messages(mut self) -> Self {
         self.shows_messages = true;
         self
@@ -77,7 +77,15 @@ pub(super) struct Shown {
     pub(super) lines: JsonLines,
 }
 
-type Decode = fn(&StuckMessage, &mut Content) -> Result<(), MonitorError>;
+/// The functions that decode the stored work of one actor.
+#[derive(Clone, Copy)]
+struct Decode {
+    message: fn(&StuckMessage, &mut Content) -> Result<(), MonitorError>,
+    input: DecodeOfRun,
+    result: DecodeOfRun,
+}
+
+type DecodeOfRun = fn(&Monitor, &RunDetails, &mut Content) -> Result<(), MonitorError>;
 
 type Rebuild = fn(&EntityReport, &mut Values<'_>) -> Result<(), MonitorError>;
 
@@ -86,13 +94,12 @@ impl Shown {
         // A map is stored under its name with brackets.
         let fields = A::LAYOUT.fields.iter().map(|field| field.name.trim_end_matches("[]")).collect();
         let lines = JsonLines::of::<A>(entity_type);
-        Self::new(
-            lines,
-            show,
-            fields,
-            |report, values| report.show::<A>(values),
-            |message, content| message.show::<A>(content),
-        )
+        let decode = Decode {
+            message: StuckMessage::show::<A>,
+            input: Monitor::show_input::<A>,
+            result: Monitor::show_result::<A>,
+        };
+        Self::new(lines, show, fields, |report, values| report.show::<A>(values), decode)
     }
 
     pub(super) fn shows(&self, field: &str) -> bool {
@@ -122,7 +129,7 @@ impl Shown {
     /// Returns the JSON of a message to these entities, if it is shown and can be decoded. This runs the user's code.
     pub(super) fn content_of(&self, message: &StuckMessage) -> Option<Box<RawValue>> {
         let mut content = Content(String::new());
-        self.decode?(message, &mut content).ok()?;
+        (self.decode?.message)(message, &mut content).ok()?;
         RawValue::from_string(content.0).ok()
     }
 }
@@ -133,6 +140,44 @@ struct Content(String);
 impl ShowFields for Content {
     fn field<T: Serialize + ?Sized>(&mut self, _: &'static str, value: &T) {
         self.0 = to_json(value, SHOWN_CONTENT_BYTES_MAX).0;
+    }
+}
+
+/// The answer about one run.
+#[derive(Serialize)]
+pub(super) struct Run {
+    #[serde(flatten)]
+    details: RunDetails,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    input: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    input_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result_error: Option<String>,
+}
+
+impl Run {
+    /// Adds the input and the result, or why they are not shown. This runs the user's code.
+    pub(super) fn new(monitor: &Monitor, details: RunDetails, shown: Option<&Shown>) -> Self {
+        let value = |name: &str, decode: Option<DecodeOfRun>| {
+            let Some(decode) = decode else {
+                let remedy = "pass `Show::all()` or `and_messages()` to `show_state`";
+                return (None, Some(format!("cannot show the {name}: this type hides its messages; {remedy}")));
+            };
+            let mut content = Content(String::new());
+            match decode(monitor, &details, &mut content) {
+                Ok(()) => (RawValue::from_string(content.0).ok(), None),
+                Err(why) => (None, Some(why.to_string())),
+            }
+        };
+
+        let decode = shown.and_then(|shown| shown.decode);
+        let (input, input_error) = value("input", decode.map(|decode| decode.input));
+        let (result, result_error) =
+            if details.has_result() { value("result", decode.map(|decode| decode.result)) } else { (None, None) };
+        Self { details, input, input_error, result, result_error }
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use casty::durable::{Run, When};
 use casty::prelude::*;
+use casty_http::Show;
 use serde_json::json;
 
 use crate::bank::{alone, config};
@@ -25,6 +26,12 @@ impl Hotel {
         let hotel = flow.entity::<Self>("hotel", flow.id());
         flow.call(&hotel, Reserve { guest }).undo(Release).await;
         flow.sleep("night", When::after(Duration::MAX)).await;
+    }
+
+    #[flow(keep_input)]
+    async fn apply(flow: &mut Run<'_, Self>, guest: String) -> Result<(), String> {
+        flow.with("check", |_, _| "a secret score".to_owned()).await;
+        Err(format!("{guest} is banned"))
     }
 
     #[message]
@@ -70,4 +77,31 @@ async fn an_operator_finds_a_run_cancels_it_and_skips_its_undo_and_sees_no_value
     for act in ["has cancelled a run", "has skipped an undo"] {
         assert!(log.text().lines().any(|line| line.contains(act) && line.contains("operator=repairer")), "{act}");
     }
+}
+
+#[tokio::test]
+async fn the_input_and_the_result_are_shown_like_stuck_messages_and_the_values_of_steps_never() {
+    let (node, _, desk) = alone(config(1)).await;
+    let hotels = node.entities::<Hotel>("hotel").start().await.unwrap();
+    let run = hotels.entity("ritz").apply("<b>Eve".to_owned()).await.unwrap();
+    hotels.outcome("ritz", run).await.unwrap().unwrap().unwrap_err();
+    let path = format!("run?type=hotel&id=ritz&run={run}");
+
+    desk.admin.show_state(&hotels, Show::only(["rooms"])).unwrap();
+    let hidden = desk.get(&path).await.json();
+    assert!(!hidden.to_string().contains("Eve"), "{hidden}");
+    assert!(hidden["result_error"].as_str().unwrap().contains("and_messages"));
+
+    desk.admin.show_state(&hotels, Show::all()).unwrap();
+    let shown = desk.get(&path).await.json();
+    assert_eq!(
+        [&shown["input"], &shown["result"]],
+        [&json!({ "guest": "<b>Eve" }), &json!({ "Err": "<b>Eve is banned" })]
+    );
+    assert!(!shown.to_string().contains("secret"));
+
+    assert_eq!(desk.get("entity?type=hotel&id=ritz").await.json()["runs"][0]["state"], "failed");
+    assert_eq!(desk.get(&format!("runs?run={run}")).await.json()["runs"][0]["id"], "ritz");
+    assert_eq!(desk.get("runs?until_ms=1").await.json()["runs"], json!([]));
+    assert_eq!(desk.get("runs?parent_type=hotel").await.status, 400);
 }

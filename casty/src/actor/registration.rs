@@ -35,6 +35,12 @@ pub trait Registered: Actor {
     fn __show_message(_tag: u32, _bytes: &[u8], _show: &mut impl ShowFields) -> bool {
         false
     }
+
+    /// Does the same for a value that the flow with this tag has returned.
+    #[doc(hidden)]
+    fn __show_result(_tag: u32, _bytes: &[u8], _show: &mut impl ShowFields) -> bool {
+        false
+    }
 }
 
 /// Where an encoded message comes from.

@@ -35,7 +35,7 @@ pub use self::flow::{
     AttemptStep, AttemptUndo, CallStep, EndRun, HandlesFlow, ParseRunIdError, Run, RunId, end_run, handle_run,
 };
 pub use self::flow::{Call, Flow, FlowOutput, IntoStep, Step, Then, await_step, handle_flow, in_order, poll_flow};
-pub use self::flow::{ChildStep, FanOutStep, FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
+pub use self::flow::{ChildStep, FanOutStep, FlowInput, OtherSlot, Slot, StoredSlot, describe_flow, show_result};
 pub(crate) use self::flow::{Children, Targets, outcome_of};
 pub(crate) use self::gate::HandlerGate;
 pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host};

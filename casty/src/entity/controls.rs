@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::{GroupId, NodeKey};
 use crate::codec::tag;
+use crate::ledger::Refusal;
 
 /// The most pauses of a cluster.
 pub(crate) const PAUSES_MAX: usize = 256;
@@ -87,6 +88,23 @@ impl Controls {
     pub(crate) fn pauses(&self, entity_type: u32, flow: Option<&str>) -> bool {
         let covers = |pause: &Pause| pause.flow.is_none() || pause.flow.as_deref() == flow;
         self.pauses.iter().any(|pause| covers(pause) && tag(&pause.entity_type) == entity_type)
+    }
+
+    /// Corrects the stored cause of stuck work if a pause holds that work, or may hold it.
+    pub(crate) fn explain(&self, why: &mut String, is_paused: bool) {
+        // The entity that a run has called may wait for a third one. So any pause may be the cause.
+        if !self.pauses.is_empty()
+            && let Some(length) = Refusal::length_of_wait(why)
+        {
+            why.truncate(length);
+            if !is_paused {
+                *why += "; a pause may hold that answer until `casty resume`; `casty status` lists the pauses";
+            }
+        }
+        if is_paused {
+            let earlier = if why.is_empty() { "" } else { "; before the pause: " };
+            *why = format!("it is paused until `casty resume`{earlier}{why}");
+        }
     }
 
     pub(crate) fn trial_at(&self, stage: Stage) -> Option<&Trial> {

@@ -2,19 +2,23 @@
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::TryStreamExt;
+use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::BoxStream;
 
-use super::api::listing::{Ids, ScanError, Scanner};
+use super::api::listing::{GROUPS_AT_ONCE, Ids, ScanError, Scanner};
 use super::api::stuck::{Stuck, stuck_with_count};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
-use super::table::{Committed, MapEnds, RunCounts, RunFilter, RunLine, RunView, SeenRun, Sizes, StuckCount, StuckRow};
+use super::table::{
+    Committed, MapEnds, RUN_SPACES, RunCounts, RunFilter, RunLine, RunSearch, RunView, SeenRun, Sizes, StuckCount,
+    StuckRow,
+};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::actor::AskFailure;
 use crate::base::{EntityId, GroupId, Level, Span, label};
 use crate::codec::encode;
-use crate::ledger::{PUT, Put, RunKey, Steer};
+use crate::ledger::{PUT, Put, RunKey, Steer, Story};
 use crate::storage::EntityKey;
 
 pub(crate) struct Inspector {
@@ -83,12 +87,54 @@ impl Inspector {
         }
     }
 
-    /// Returns one run of an entity, by its id or the name of its reminder.
-    pub(crate) async fn run(&self, id: &EntityId, run: &str) -> Result<Option<RunView>, ScanError> {
-        match self.scanner.ask_about(id, Wanted::Run(id.clone(), RunKey::name_of_shown(run))).await {
-            Found::Run(run) => Ok(run),
+    /// Returns one run of an entity, by its id or the name of its reminder. Below level 4, its story is empty.
+    pub(crate) async fn run(
+        &self,
+        id: &EntityId,
+        run: &str,
+        level: u16,
+    ) -> Result<Option<(RunView, Story)>, ScanError> {
+        let wanted = if level >= Level::STORIES { Wanted::Story } else { Wanted::Run };
+        match self.scanner.ask_about(id, wanted(id.clone(), RunKey::name_of_shown(run))).await {
+            Found::Story(run) => Ok(run.map(|run| *run)),
+            Found::Run(run) => Ok(run.map(|run| (run, Story::default()))),
             other => Err(self.scanner.error(self.group_of(id), other)),
         }
+    }
+
+    /// Returns the newest runs of a cluster at this level.
+    pub(crate) async fn newest_runs(&self, mut search: RunSearch, level: u16) -> Result<Vec<RunLine>, ScanError> {
+        let mut newest = Vec::new();
+        if level < Level::STORIES {
+            // A leader may not know the search, so it has to send all its runs.
+            let mut lines = self.list_runs(search.filter.clone(), None);
+            while let Some(line) = lines.try_next().await? {
+                search.offer(&mut newest, line);
+            }
+            return Ok(newest);
+        }
+
+        let scanner = self.scanner.clone().only(search.filter.entity.clone());
+        // Runs pass the spaces in this order, so none is missed.
+        for space in RUN_SPACES {
+            let parts = if search.filter.reads(space) { scanner.parts() } else { Vec::new() };
+            let mut open: Vec<_> = parts.into_iter().map(|part| (part, Span::default())).collect();
+            while !open.is_empty() {
+                let mut asks = Vec::new();
+                for (part, span) in open.split_off(open.len().saturating_sub(GROUPS_AT_ONCE)) {
+                    asks.push(scanner.ask_all(part, Wanted::NewestRuns(Box::new(search.clone()), space, span)));
+                }
+
+                for (part, found) in join_all(asks).await.into_iter().flatten() {
+                    let Found::RunList(page) = found else { return Err(scanner.error(part.group, found)) };
+                    for line in page.runs {
+                        search.offer(&mut newest, line);
+                    }
+                    open.extend(page.rest.map(|rest| (part, rest)));
+                }
+            }
+        }
+        Ok(newest)
     }
 
     /// Lists runs, from the one after this entity's run on.

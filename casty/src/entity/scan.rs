@@ -13,12 +13,12 @@ use super::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RowName, RunCounts, SeenRun, SharedState,
     Sizes, StuckCount, StuckRow,
 };
-use super::table::{RunFilter, RunPage, RunProgress, RunView};
+use super::table::{RunFilter, RunPage, RunProgress, RunSearch, RunView};
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
 use crate::base::{BUCKETS, BoxError, Direction, EntityId, GroupId, SessionId, Span, label, line};
 use crate::codec::{DecodeError, decode, encode_transient, tag};
-use crate::ledger::{Number, RunKey, StoredMessage, millis, unpack};
+use crate::ledger::{Number, RunKey, Space, StoredMessage, Story, millis, unpack};
 
 /// The tag of a scan.
 pub(super) const SCAN: u32 = tag("casty.scan");
@@ -70,6 +70,9 @@ pub(crate) enum Wanted {
     PartialIndex(IndexRange),
     /// The states of these entities, as far as they are small. Only nodes may ask for this.
     States(Vec<EntityId>),
+    /// Like `Run`, with the story. This and the next question belong to level 4, and only nodes may ask them.
+    Story(EntityId, String),
+    NewestRuns(Box<RunSearch>, Space, Span),
 }
 
 /// The reply to a scan.
@@ -102,6 +105,7 @@ pub(crate) enum Found {
     PartialIndex(IndexPage, Vec<EntityId>),
     /// The states of the first entities, without their reminders.
     States(Vec<Option<Committed>>),
+    Story(Option<Box<(RunView, Story)>>),
 }
 
 impl Found {
@@ -128,6 +132,8 @@ pub(super) fn reveals_state(query: &[u8]) -> bool {
         | Wanted::MapEnds(_)
         | Wanted::Runs(_)
         | Wanted::Run(..)
+        | Wanted::Story(..)
+        | Wanted::NewestRuns(..)
         | Wanted::RunCounts(_)
         | Wanted::OutcomeCounts(_)
         | Wanted::Sizes(_)
@@ -209,7 +215,11 @@ fn find(
             progress => Found::Progress(progress),
         },
         Wanted::RunList(filter, span) => Found::RunList(table.list_runs(entity_type, &filter, span, millis(now))?),
-        Wanted::Run(id, name) => Found::Run(table.run(entity_type, id, name, millis(now))?),
+        Wanted::Run(id, name) => Found::Run(table.run(entity_type, id, name, millis(now))?.map(|(view, _)| view)),
+        Wanted::Story(id, name) => Found::Story(table.run(entity_type, id, name, millis(now))?.map(Box::new)),
+        Wanted::NewestRuns(search, space, span) => {
+            Found::RunList(table.search_runs(entity_type, *search, space, span, millis(now))?)
+        }
         Wanted::Sizes(from) => {
             let (sizes, next) = table.sizes(entity_type, from)?;
             Found::Sizes(sizes, next)

@@ -62,6 +62,7 @@ fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
     });
     let variants = handlers().map(|handler| &handler.variant);
     let stubs = (probes.len() < model.handlers.len()).then(|| quote!(_ => loop {},));
+    let show_result = show_result(model);
     let encode_signature = quote_spanned! {names.at=>
         fn encode(msg: Self::Msg) -> ::core::result::Result<#casty::Outbound, #casty::EncodeError>
     };
@@ -105,8 +106,29 @@ fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
                 })*
                 false
             }
+
+            #show_result
         }
     }
+}
+
+/// Returns the method that shows the results of the actor's runs, if it has a `#[flow]`.
+fn show_result(model: &Model) -> Option<TokenStream> {
+    let casty = Casty;
+    let flows = model.handlers.iter().filter(|handler| !handler.is_stub && handler.run().is_some());
+    let messages: Vec<_> = flows.map(|handler| &handler.message).collect();
+    if messages.is_empty() {
+        return None;
+    }
+
+    Some(quote! {
+        fn __show_result(tag: u32, bytes: &[u8], show: &mut impl #casty::ShowFields) -> bool {
+            #(if tag == #casty::WireProbe::<Self, #messages>::TAG {
+                return #casty::show_result::<Self, #messages>(bytes, show);
+            })*
+            false
+        }
+    })
 }
 
 fn entry(model: &Model, names: &Names<'_>) -> TokenStream {

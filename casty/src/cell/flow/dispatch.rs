@@ -13,6 +13,7 @@ use crate::actor::{Actor, Ctx, Handles, Message, SentTo, WireMessage};
 use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, stack, tag};
 use crate::ledger::{Cancel, CancelCause, END_RUN, END_RUN_NAME, FlowOf, History, Ledger, Outcome, Polled, Refusal};
 use crate::ledger::{Replay, Returned, RunKey, RunRules, StepTypes, StoredMessage};
+use crate::state::ShowFields;
 
 impl FlowOf {
     /// Describes the flow of the message `M`.
@@ -257,6 +258,11 @@ fn call_then<A: HandlesFlow<M>, M>(actor: &mut A, ended: Option<History>, ctx: &
     {
         actor.__then(outcome, ctx);
     }
+}
+
+/// Decodes a value that the flow of `M` has returned, and passes it to `show`. Returns whether it could.
+pub fn show_result<A: HandlesFlow<M>, M>(bytes: &[u8], show: &mut impl ShowFields) -> bool {
+    decode::<A::Output>(bytes).map(|result| show.field(A::__FLOW, &result)).is_ok()
 }
 
 /// Decodes the outcome of an ended run.

@@ -22,7 +22,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::dispatch::outcome_of;
-pub use self::dispatch::{EndRun, FlowOutput, HandlesFlow, Then, end_run, handle_flow, handle_run, poll_flow};
+pub use self::dispatch::{
+    EndRun, FlowOutput, HandlesFlow, Then, end_run, handle_flow, handle_run, poll_flow, show_result,
+};
 pub use self::fan::{ChildStep, FanOutStep};
 pub(crate) use self::fan::{Children, Targets};
 pub use self::id::{ParseRunIdError, RunId};

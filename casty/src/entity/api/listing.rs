@@ -146,7 +146,7 @@ pub(in crate::entity) struct Scanner {
     /// Whether its questions about one entity pass the calls that wait for this entity.
     pub(in crate::entity) is_urgent: bool,
     /// If set, a listing needs only the group of this entity.
-    pub(super) only: Option<EntityId>,
+    only: Option<EntityId>,
     /// Whether a look-up accepts an index that entities are left out of.
     pub(super) is_partial: bool,
 }
@@ -215,6 +215,11 @@ impl Merge {
 impl Scanner {
     pub(in crate::entity) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
         Self { router, name, shards, is_urgent: false, only: None, is_partial: false }
+    }
+
+    /// Limits its listings to the group of one entity, if there is an id.
+    pub(in crate::entity) fn only(self, id: Option<EntityId>) -> Self {
+        Self { only: id, ..self }
     }
 
     pub(in crate::entity) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {

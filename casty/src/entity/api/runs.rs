@@ -308,12 +308,11 @@ impl<M> Stream for Runs<M> {
 impl Scanner {
     /// Returns the runs of all groups in a span of [keys](Self::span_after).
     pub(in crate::entity) fn run_lines(
-        mut self,
+        self,
         filter: RunFilter,
         span: Span,
     ) -> BoxStream<'static, Result<RunLine, ScanError>> {
-        self.only = filter.entity.clone();
-        let keys = self.merged(Wanted::RunList(filter, span), Direction::Up);
+        let keys = self.only(filter.entity.clone()).merged(Wanted::RunList(filter, span), Direction::Up);
         keys.try_filter_map(|key| future::ok(line_in(&key))).boxed()
     }
 

@@ -14,7 +14,7 @@ use crate::entity::controls::Controls;
 use crate::entity::orders::{REPAIR, Repair};
 use crate::entity::scan::{Found, Wanted};
 use crate::entity::table::{OF_RUN, StuckCount, StuckRow};
-use crate::ledger::{Refusal, RunKey, StoredMessage, time_of};
+use crate::ledger::{RunKey, StoredMessage, time_of};
 
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](crate::entity::Entities::stuck) lists it. `Display` gives one line.
 ///
@@ -151,19 +151,7 @@ impl Stuck {
             Some((target_type, ..)) => controls.pauses(tag(target_type), None),
             None => controls.pauses(self.row.row.entity_type, self.message()),
         };
-        // The row does not say whom the run has called, and that entity may wait for a third one. So any pause may be the cause.
-        if !controls.pauses.is_empty()
-            && let Some(length) = Refusal::length_of_wait(&self.row.why)
-        {
-            self.row.why.truncate(length);
-            if !is_paused {
-                self.row.why += "; a pause may hold that answer until `casty resume`; `casty status` lists the pauses";
-            }
-        }
-        if is_paused {
-            let earlier = if self.row.why.is_empty() { "" } else { "; before the pause: " };
-            self.row.why = format!("it is paused until `casty resume`{earlier}{}", self.row.why);
-        }
+        controls.explain(&mut self.row.why, is_paused);
     }
 
     pub(crate) fn row(&self) -> &StuckRow {

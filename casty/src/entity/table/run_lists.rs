@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, rows_prefix};
 use crate::base::{EntityId, Span};
-use crate::ledger::{History, RunKey, RunRow, RunState, Space, reminder_name, unpack};
+use crate::ledger::{History, RunKey, RunRow, RunState, Space, Story, reminder_name, unpack, unpack_with};
 
-const SPACES: [Space; 3] = [Space::Queued, Space::Reminders, Space::Ended];
+pub(crate) const RUN_SPACES: [Space; 3] = [Space::Queued, Space::Reminders, Space::Ended];
 
 /// How many rows of each space are read at a time.
-const READ_ROWS: usize = 1_024;
+pub(super) const READ_ROWS: usize = 1_024;
 
 /// A page ends after this many reads, or when it has this many runs.
-const PAGE_READS: usize = 16;
+pub(super) const PAGE_READS: usize = 16;
 const PAGE_RUNS: usize = 256;
 
 /// The runs that a list has. The default has all.
@@ -79,7 +79,7 @@ pub(crate) enum RunProgress {
 }
 
 impl RunFilter {
-    fn reads(&self, space: Space) -> bool {
+    pub(crate) fn reads(&self, space: Space) -> bool {
         let is_in_space = |state: &RunState| match space {
             Space::Queued => *state == RunState::Queued,
             // A run that waits for the rate of its flow stands there too.
@@ -89,7 +89,7 @@ impl RunFilter {
         self.states.is_empty() || self.states.iter().any(is_in_space)
     }
 
-    fn has(&self, run: &RunLine) -> bool {
+    pub(super) fn has(&self, run: &RunLine) -> bool {
         let is_named = |given: &str, name: &str| {
             given == name
                 || self.has_short_names && reminder_name(name) == reminder_name(given) && !given.contains([':', '.'])
@@ -101,7 +101,7 @@ impl RunFilter {
 }
 
 impl RunLine {
-    fn of(name: RowName, row: &EntityRow, now: u64) -> io::Result<Option<Self>> {
+    pub(super) fn of(name: RowName, row: &EntityRow, now: u64) -> io::Result<Option<Self>> {
         let run = RunKey::shown(&name.name);
         if name.space == Space::Ended {
             let History { ended, began, flow, version, state, cancel, bound_by, left, mut steps, .. } =
@@ -161,7 +161,7 @@ impl SharedState {
             let mut found = BTreeMap::new();
             // All spaces are read up to this key.
             let mut end = None;
-            for space in SPACES.into_iter().filter(|space| filter.reads(*space)) {
+            for space in RUN_SPACES.into_iter().filter(|space| filter.reads(*space)) {
                 let unread = span.clone().and(Span { from: Vec::new(), until: end.clone() });
                 let (rows, rest) = self.rows_in(space, unread.within(&prefix(space)), READ_ROWS)?;
                 end = rest.and_then(|rest| Some(rest.from.get(start..)?.to_vec())).or(end);
@@ -186,14 +186,14 @@ impl SharedState {
         entity: EntityId,
         name: String,
         now: u64,
-    ) -> io::Result<Option<RunView>> {
+    ) -> io::Result<Option<(RunView, Story)>> {
         let mut name = RowName { space: Space::Queued, entity_type, entity, name: name.into() };
-        for space in SPACES {
+        for space in RUN_SPACES {
             name.space = space;
             let Some(row) = self.entity_row(&name)? else { continue };
             if space == Space::Ended {
-                let history = unpack(&row.content).map_err(io::Error::other)?;
-                return Ok(Some(RunView { history, stuck: None, has_failed: false }));
+                let (history, story) = unpack_with(&row.content).map_err(io::Error::other)?;
+                return Ok(Some((RunView { history, stuck: None, has_failed: false }, story.unwrap_or_default())));
             }
             let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? else { continue };
             // Its pages are gone if it has just ended.
@@ -201,7 +201,9 @@ impl SharedState {
             let state = if space == Space::Queued { RunState::Queued } else { run.state() };
             let stuck = (space == Space::Reminders && row.is_stuck(now)).then(|| row.why.clone());
             let has_failed = row.timing.failed > 0 || row.timing.lost > 1;
-            return Ok(Some(RunView { history: History::of(&run, &transcript, state), stuck, has_failed }));
+            let history = History { result: History::result_in(&transcript), ..History::of(&run, &transcript, state) };
+            let story = Story::of(&run, &transcript, &history, true);
+            return Ok(Some((RunView { history, stuck, has_failed }, story)));
         }
         Ok(None)
     }
@@ -210,7 +212,7 @@ impl SharedState {
     pub(crate) fn run_progress(&self, entity_type: u32, entity: EntityId, run: RunKey) -> io::Result<RunProgress> {
         let mut name = RowName { space: Space::Queued, entity_type, entity, name: run.name().into() };
         let mut progress = RunProgress::Unknown;
-        for space in SPACES {
+        for space in RUN_SPACES {
             name.space = space;
             match self.entity_row(&name)? {
                 Some(row) if space == Space::Ended => {

@@ -164,8 +164,19 @@ impl SharedState {
 
     /// Returns the first rows of a space in a span of keys. This may read a disk.
     pub(crate) fn rows_in(&self, space: Space, span: Span, rows_max: usize) -> io::Result<RowPage> {
+        self.rows_towards(Direction::Up, space, span, rows_max)
+    }
+
+    /// Works like [`rows_in`](Self::rows_in), from either end of the span.
+    pub(super) fn rows_towards(
+        &self,
+        direction: Direction,
+        space: Space,
+        span: Span,
+        rows_max: usize,
+    ) -> io::Result<RowPage> {
         let span = span.and(Span::prefixed(rows_prefix(space, None)));
-        let mut scan = RangeScan::new(span, Direction::Up, rows_max, MAP_PAGE_BYTES_MAX);
+        let mut scan = RangeScan::new(span, direction, rows_max, MAP_PAGE_BYTES_MAX);
         self.read(|rows| rows.range(&mut scan))?;
         let page = scan.finish();
         let mut rows = Vec::with_capacity(page.rows.len());

@@ -18,7 +18,7 @@ use crate::entity::orders::{Activity, Advice, CallEnd, CallReport, Mark, Repair,
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, Place, RowName, RunCount, RunCounts,
-    RunFilter, RunLine, RunPage, RunProgress, RunView, SeenRun, Sizes, StuckCount, StuckRow, Timing,
+    RunFilter, RunLine, RunPage, RunProgress, RunSearch, RunView, SeenRun, Sizes, StuckCount, StuckRow, Timing,
 };
 use crate::entity::{
     ActorOutline, AnnouncedBuild, AnnouncedProgram, Announcement, Build, Call, Declaration, Leading, Outcome, Outline,
@@ -27,7 +27,7 @@ use crate::entity::{
 use crate::ledger::{
     self, Action, Amendment, Answer, Chain, Entry, FollowUp, History, InvocationId, KeyGuard, Kind, Number, OpenFiring,
     OpenStep, Operation, PostGuard, PostRange, Put, Refusal, ReminderGuard, Replacement, RunRow, RunState, Source,
-    Space, Stamp, Steer, StepAddress, StepName, Stop, StoredMessage, StoredPost, StoredReminder,
+    Space, Stamp, StartedBy, Steer, StepAddress, StepName, Stop, StoredMessage, StoredPost, StoredReminder,
     StoredReply, When, samples,
 };
 use crate::net::{Member, Role};
@@ -239,6 +239,15 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         states: vec![RunState::Queued, RunState::Cancelled],
         has_short_names: true,
     };
+    let search = RunSearch {
+        filter: filter.clone(),
+        since: 1 << 40,
+        until: 1 << 41,
+        after: Some(("bob".into(), "name".to_owned())),
+        run: Some("name".to_owned()),
+        started_by: Some(StartedBy::Reminder("nightly".to_owned())),
+        limit: 300,
+    };
     [
         Wanted::Exists("alice".to_owned()),
         Wanted::Ids(range),
@@ -263,6 +272,8 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         Wanted::Entries { id: "alice".to_owned(), map: 300, span: span(), direction: Direction::Up },
         Wanted::Progress("alice".into(), samples::KEY),
         Wanted::RunList(filter, span()),
+        Wanted::NewestRuns(Box::new(search), Space::Ended, span()),
+        Wanted::Story("alice".into(), "name".to_owned()),
         Wanted::Run("alice".into(), "name".to_owned()),
         Wanted::OutcomeCounts(span()),
         Wanted::PartialIndex(IndexRange { index: 7, span: span(), direction: Direction::Up, limit: 300, counts: true }),
@@ -401,7 +412,7 @@ fn findings_of_flows() -> [Found; 2] {
     [Found::Runs(vec![run]), Found::RunCounts(counts, Some(span()))]
 }
 
-fn findings_of_runs() -> [Found; 3] {
+fn findings_of_runs() -> [Found; 4] {
     let history = samples::history(run_row());
     let line = RunLine {
         entity: "alice".into(),
@@ -421,7 +432,8 @@ fn findings_of_runs() -> [Found; 3] {
     [
         Found::Progress(RunProgress::Ended(history.into())),
         Found::RunList(RunPage { runs: vec![line], rest: Some(span()) }),
-        Found::Run(Some(view)),
+        Found::Run(Some(view.clone())),
+        Found::Story(Some(Box::new((view, samples::story())))),
     ]
 }
 

@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::Monitor;
+use crate::actor::Registered;
 use crate::base::{EntityId, NodeId};
 use crate::entity::Ids;
 use crate::node::ops::monitor::gather::canary::{CanaryGoal, CanaryReport};
@@ -14,11 +15,13 @@ use crate::node::ops::monitor::inspect::audit::{AuditList, AuditQuery};
 use crate::node::ops::monitor::inspect::entities::EntityReport;
 use crate::node::ops::monitor::inspect::flows::FlowList;
 use crate::node::ops::monitor::inspect::outcomes::OutcomeList;
-use crate::node::ops::monitor::inspect::runs::{RunDetails, RunList, RunName, RunQuery};
+use crate::node::ops::monitor::inspect::run_lists::{RunList, RunQuery};
+use crate::node::ops::monitor::inspect::runs::{RunDetails, RunName};
 use crate::node::ops::monitor::inspect::stuck::{StuckList, StuckMessage, StuckReport};
 use crate::node::ops::monitor::inspect::top::TopReport;
 use crate::node::ops::monitor::view::{Chart, ClusterReport, Stop};
 use crate::node::ops::report::MonitorError;
+use crate::state::ShowFields;
 
 impl Monitor {
     /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority.
@@ -76,8 +79,8 @@ impl Monitor {
         async move { self.admitted()?.monitoring.inspectors.list_outcomes().await }.boxed()
     }
 
-    /// Lists a page of runs. Unless the query names an entity, each group reads its runs until the page is full, so
-    /// this is no report to poll.
+    /// Lists a page of runs. Unless the query names an entity, each group reads its runs until the page is full, or all
+    /// of them to find the newest, so this is no report to poll.
     ///
     /// # Errors
     ///
@@ -94,6 +97,31 @@ impl Monitor {
     /// Fails like [`runs`](Self::runs), and with [`MonitorError::NotFound`] if the run is unknown or no longer kept.
     pub fn run<'a>(&'a self, run: &'a RunName) -> BoxFuture<'a, Result<RunDetails, MonitorError>> {
         async move { self.admitted()?.monitoring.inspectors.run_details(run).await }.boxed()
+    }
+
+    /// Decodes the input of a run as the actor `A` would, and passes it to `show` as one field.
+    /// [Hidden](crate::state::hidden) parts are masked.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the run has finished and its flow lacks `keep_input`, if the input has more than 256 KiB, or if `A`
+    /// cannot decode it. The error contains no value.
+    pub fn show_input<A: Registered>(&self, run: &RunDetails, show: &mut impl ShowFields) -> Result<(), MonitorError> {
+        let mut decode = |tag, bytes: &[u8]| A::__show_message(tag, bytes, show);
+        let shown = run.show_input(self.running()?.core.env(), A::MESSAGES, &mut decode);
+        shown.map_err(|why| MonitorError::Refused(format!("cannot show the input: {why}")))
+    }
+
+    /// Works like [`show_input`](Self::show_input) for the value that the flow has returned, if
+    /// [there is one](RunDetails::has_result).
+    ///
+    /// # Errors
+    ///
+    /// Fails if `A` cannot decode it. The error contains no value.
+    pub fn show_result<A: Registered>(&self, run: &RunDetails, show: &mut impl ShowFields) -> Result<(), MonitorError> {
+        let mut decode = |tag, bytes: &[u8]| A::__show_result(tag, bytes, show);
+        let shown = run.show_result(self.running()?.core.env(), A::__FLOWS, &mut decode);
+        shown.map_err(|why| MonitorError::Refused(format!("cannot show the result: {why}")))
     }
 
     /// Lists the stuck reminders, posts and flows of all entity types, like

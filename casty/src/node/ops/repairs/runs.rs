@@ -14,7 +14,7 @@ impl Repairs {
                 "cannot cancel {name}: its outcome is fixed already, and its state is `{state}`"
             ))
         };
-        let before = self.monitoring.inspectors.run_details(name).await?;
+        let mut before = self.monitoring.inspectors.run_details(name).await?;
         if !matches!(before.state, RunState::Queued | RunState::Open) {
             return Err(too_late(before.state));
         }
@@ -28,7 +28,8 @@ impl Repairs {
             Ok(_) | Err(_) => {
                 let cancel =
                     CancelReport::of(Cancel { cause: CancelCause::Operator, is_forced }, before.bound_by.is_some());
-                Ok(RunDetails { cancel: Some(cancel), ..before })
+                before.cancel = Some(cancel);
+                Ok(before)
             }
         }
     }

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::Inspectors;
 use super::flows::RunReport;
+use super::run_lists::RunSummary;
 use super::stuck::{StuckReport, StuckWork, is_post_to};
 use crate::actor::registration::Registration;
 use crate::actor::{Env, FromId, Registered};
@@ -55,8 +56,12 @@ pub struct EntityReport {
     pub live: Option<LiveEntity>,
     /// Its reminders that have begun no flow, by name.
     pub reminders: Vec<ReminderReport>,
-    /// The runs of its flows, by name.
+    /// Its running runs with their steps, by name.
     pub flows: Vec<RunReport>,
+    /// Its running, queued and finished runs, in this order. It has the ten newest of each kind.
+    pub runs: Vec<RunSummary>,
+    /// Whether [`Monitor::runs`](crate::monitor::Monitor::runs) would list more.
+    pub has_more_runs: bool,
     /// Its stuck reminders, posts and flows, from the last count.
     pub stuck: Vec<StuckReport>,
     /// The stuck posts of other entities to this one, from the last count.
@@ -205,16 +210,18 @@ impl Inspectors {
         let stuck_incoming: Vec<_> =
             stuck.iter().filter(|stuck| is_post_to(stuck, entity_type, &id)).map(StuckReport::of).collect();
 
+        let committed = inspector.committed(&id).await.map_err(unread)?;
+        let recent = self.runs_of_entity(&inspector, &id).await?;
         let stateless = || {
+            let runs = if recent.runs.is_empty() { "" } else { "; it still has runs, see `casty runs`" };
             let posts = if stuck_incoming.is_empty() { "" } else { "; posts to it are stuck, see `casty stuck`" };
-            MonitorError::NotFound(format!("stored state of `{}/{}`{posts}", label(&entity_type), label(&id)))
+            MonitorError::NotFound(format!("stored state of `{}/{}`{posts}{runs}", label(&entity_type), label(&id)))
         };
-        let Committed { records, bytes, state, mut reminders } =
-            inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
+        let Committed { records, bytes, state, mut reminders } = committed.ok_or_else(stateless)?;
         // A leader of an earlier release would not understand the question, and its entities have no maps.
         let has_maps = state.as_ref().is_some_and(|(state, _)| !maps_in(state).is_empty());
         let entries = if has_maps { inspector.map_ends(&id).await.map_err(unread)? } else { MapEnds::default() };
-        let may_have_runs = !reminders.is_empty() && self.core.level() >= Level::FLOWS;
+        let may_have_runs = inspector.declaration.store.is_none() && self.core.level() >= Level::FLOWS;
         let runs = if may_have_runs { inspector.runs(&id).await.map_err(unread)? } else { Vec::new() };
         reminders.retain(|(name, ..)| runs.iter().all(|run| run.name != *name));
 
@@ -255,6 +262,8 @@ impl Inspectors {
                 .map(|(name, due_ms, repeats)| ReminderReport { name, due_ms, repeats })
                 .collect(),
             flows: runs.into_iter().map(RunReport::of).collect(),
+            runs: recent.runs,
+            has_more_runs: recent.has_more,
             stuck: stuck.map(StuckReport::of).collect(),
             stuck_incoming,
             state: Encoded(state, Arc::new(entries), self.core.env().clone()),

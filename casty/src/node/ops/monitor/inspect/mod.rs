@@ -5,9 +5,11 @@ pub(crate) mod entities;
 pub(crate) mod flows;
 pub(crate) mod outcomes;
 mod recount;
+pub(crate) mod run_lists;
 pub(crate) mod runs;
 pub(crate) mod stuck;
 pub(crate) mod top;
+pub(crate) mod values;
 
 use std::sync::Arc;
 

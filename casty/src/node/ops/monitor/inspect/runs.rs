@@ -1,41 +1,18 @@
-//! The reports of single runs, and their lists. They have the names, times and errors of steps, and no values.
+//! The reports of single runs. They have the names, times and errors of steps, but not their values.
 
-use futures_util::{StreamExt, TryStreamExt};
 use serde::Serialize;
 
 use super::Inspectors;
+use super::values::RunValues;
 use crate::base::{EntityId, Level, label};
-use crate::entity::table::{RunFilter, RunLine, RunView};
+use crate::codec::tag;
+use crate::entity::controls::Controls;
+use crate::entity::table::RunView;
 use crate::ledger::{
-    Cancel, CancelCause, History, ItemState, Items, Kind, RunState, StepEnd, StepRecord, UndoState, millis,
+    Cancel, CancelCause, History, ItemState, Items, Kind, Origin, RunState, StartedBy, StepEnd, StepRecord, Story,
+    UndoState, millis,
 };
 use crate::node::ops::report::{MonitorError, unread};
-
-/// The runs that [`Monitor::runs`](crate::monitor::Monitor::runs) lists. The default has the first 50 of all.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct RunQuery {
-    /// The type of their entities.
-    pub entity_type: Option<String>,
-    /// The id of their entity.
-    pub id: Option<EntityId>,
-    /// The wire name of their flow, its last part, or the name of its method.
-    pub flow: Option<String>,
-    /// The name of their [step](RunSummary::step). That of a call may also be the last part of its wire name.
-    pub step: Option<String>,
-    /// Their states. Without any, all states match.
-    pub states: Vec<RunState>,
-    /// The last run of the previous page.
-    pub after: Option<RunName>,
-    /// The most runs in the page.
-    pub limit: usize,
-}
-
-impl Default for RunQuery {
-    fn default() -> Self {
-        Self { entity_type: None, id: None, flow: None, step: None, states: Vec::new(), after: None, limit: 50 }
-    }
-}
 
 /// Names a run in its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -61,45 +38,6 @@ impl std::fmt::Display for RunName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "the run `{}` of {}/{}", label(&self.run), label(&self.entity_type), label(&self.id))
     }
-}
-
-/// A page of runs, in the order of their types, their entities and their ids.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct RunList {
-    /// The runs.
-    pub runs: Vec<RunSummary>,
-    /// Whether more runs follow [after](RunQuery::after) the last one.
-    pub has_more: bool,
-}
-
-/// A run in a list. That of a `#[message(flow)]` is listed only while it is open.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct RunSummary {
-    /// Its name.
-    #[serde(flatten)]
-    pub name: RunName,
-    /// The wire name of the flow's message.
-    pub flow: String,
-    /// The version of that message.
-    pub version: u32,
-    /// How far it has come.
-    pub state: RunState,
-    /// The name of its open step or undo. For an ended run, this is its last step.
-    pub step: Option<String>,
-    /// When it has begun.
-    pub began_ms: u64,
-    /// When it has ended.
-    pub ended_ms: Option<u64>,
-    /// Whether a cancel has reached it before its outcome was fixed.
-    pub has_cancel: bool,
-    /// Whether a step without an undo may have taken effect, so that only a forced cancel ends it.
-    pub is_bound: bool,
-    /// Whether [`Monitor::stuck`](crate::monitor::Monitor::stuck) lists it.
-    pub is_stuck: bool,
-    /// The number of steps that may have taken effect against the outcome of an ended run, and are not undone.
-    pub left: u32,
 }
 
 /// A run with its steps.
@@ -141,6 +79,30 @@ pub struct RunDetails {
     pub steps: Vec<StepDetails>,
     /// When it was read.
     pub read_ms: u64,
+    /// What started it. Runs of casty 0.1.3 and those of a `#[message(flow)]` don't store that.
+    pub started_by: Option<RunStart>,
+    /// The name of its [caller](crate::durable::Run::caller).
+    pub caller: Option<String>,
+    /// The W3C `traceparent` of its latest trace.
+    pub traceparent: Option<String>,
+    /// Whether it waits because an operator has paused its flow or its type.
+    pub is_paused: bool,
+    #[serde(skip)]
+    pub(super) values: RunValues,
+}
+
+/// What started a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct RunStart {
+    /// `"request"`, `"post"`, `"reminder"`, `"timer"` or `"run"`.
+    pub kind: &'static str,
+    /// The message whose handler called [`begin`](crate::Ctx::begin), as logs name it.
+    pub handler: Option<String>,
+    /// The name of the reminder.
+    pub reminder: Option<String>,
+    /// The other run.
+    pub run: Option<RunName>,
 }
 
 /// The cancel of a run.
@@ -189,6 +151,10 @@ pub struct StepDetails {
     pub undo: Option<UndoDetails>,
     /// Its items, if it is a child or a fan-out.
     pub items: Option<ItemCounts>,
+    /// Whether it is an `until` that reached its deadline before its condition held.
+    pub has_timed_out: bool,
+    /// Whether it or its undo waits for a target that an operator has paused.
+    pub is_paused: bool,
 }
 
 /// The items of a step.
@@ -207,6 +173,8 @@ pub struct ItemCounts {
     pub left: u32,
     /// The items that are left, and the first 20 open ones.
     pub named: Vec<ItemDetails>,
+    /// Up to ten items of a fan-out that have their answer. The refused ones come first.
+    pub finished: Vec<ItemDetails>,
 }
 
 /// An item of a step.
@@ -218,6 +186,7 @@ pub struct ItemDetails {
     /// The id of its target.
     pub target_id: EntityId,
     /// `"open"`, `"left"`, or `"in doubt"` for an item without an answer and for a child that has left effects.
+    /// A [finished](ItemCounts::finished) item is `"ended"` or `"refused"`.
     pub state: &'static str,
 }
 
@@ -243,7 +212,7 @@ fn unless_empty(text: String) -> Option<String> {
 }
 
 impl ItemCounts {
-    fn of(Items { total, succeeded, refused, open, left, named }: Items) -> Self {
+    fn of(Items { total, succeeded, refused, open, left, named }: Items, place: u16, story: &Story) -> Self {
         let named = named.into_iter().map(|((target_type, target_id), state)| {
             let state = match state {
                 ItemState::Open => "open",
@@ -252,6 +221,11 @@ impl ItemCounts {
             };
             ItemDetails { target_type, target_id, state }
         });
+        let finished = story.items.iter().filter(|item| item.place == place).map(|item| {
+            let (target_type, target_id) = item.target.clone();
+            ItemDetails { target_type, target_id, state: if item.has_succeeded { "ended" } else { "refused" } }
+        });
+
         Self {
             total: total.into(),
             succeeded: succeeded.into(),
@@ -259,12 +233,25 @@ impl ItemCounts {
             open: open.into(),
             left: left.into(),
             named: named.collect(),
+            finished: finished.collect(),
         }
     }
 }
 
+/// Returns whether a run waits for this step or its undo, and a pause holds one of the targets.
+fn waits_for_paused(record: &StepRecord, controls: &Controls) -> bool {
+    let StepRecord { step, end, items, .. } = record;
+    // Only an open `child` has the name of the flow that it waits for.
+    let flow = (step.kind == Kind::Child && end.is_none()).then_some(&*step.name);
+    let open = items.iter().flat_map(|items| &items.named).filter(|(_, state)| *state == ItemState::Open);
+    let mut targets = open.map(|(target, _)| target).chain(step.kind.has_target().then_some(&step.target));
+    record.is_present() && targets.any(|(target_type, _)| controls.pauses(tag(target_type), flow))
+}
+
 impl StepDetails {
-    fn of(StepRecord { place, step, end, failures, error, undo, items }: StepRecord) -> Self {
+    fn of(record: StepRecord, story: &Story, controls: &Controls) -> Self {
+        let is_paused = waits_for_paused(&record, controls);
+        let StepRecord { place, step, end, failures, error, undo, items } = record;
         let target = step.kind.has_target().then_some(step.target);
         let (target_type, target_id) = target.unzip();
         let has_times = step.since > 0;
@@ -304,7 +291,9 @@ impl StepDetails {
             failures,
             error: unless_empty(error),
             undo,
-            items: items.map(ItemCounts::of),
+            items: items.map(|items| ItemCounts::of(items, place, story)),
+            has_timed_out: story.timed_out.contains(&place),
+            is_paused,
         }
     }
 }
@@ -323,8 +312,22 @@ impl CancelReport {
     }
 }
 
+impl RunStart {
+    fn of(Origin { by, handler, .. }: Origin) -> Self {
+        let (kind, reminder, run) = match by {
+            StartedBy::Request => ("request", None, None),
+            StartedBy::Post => ("post", None, None),
+            StartedBy::Reminder(name) => ("reminder", Some(name), None),
+            StartedBy::Timer => ("timer", None, None),
+            StartedBy::Run(entity_type, id, run) => ("run", None, Some(RunName { entity_type, id, run })),
+        };
+        Self { kind, handler, reminder, run }
+    }
+}
+
 impl RunDetails {
-    fn of(name: RunName, RunView { history, stuck, has_failed }: RunView, read_ms: u64) -> Self {
+    fn of(name: RunName, view: RunView, story: Story, controls: &Controls, read_ms: u64) -> Self {
+        let RunView { history, mut stuck, has_failed } = view;
         let History {
             ended,
             began,
@@ -340,6 +343,7 @@ impl RunDetails {
             round,
             left,
             steps,
+            result,
             ..
         } = history;
 
@@ -347,6 +351,13 @@ impl RunDetails {
             |step: &StepRecord| step.awaits_undo() && step.undo.as_ref().is_some_and(|undo| undo.failures > 0);
         // Only an operator can tell a child that is slow from one whose answer is lost.
         let may_skip = has_children || has_failed || stuck.is_some() || steps.iter().any(is_failing);
+
+        let is_paused = !state.has_ended() && controls.pauses(tag(&name.entity_type), Some(&flow));
+        if let Some(why) = &mut stuck {
+            controls.explain(why, is_paused);
+        }
+
+        let context = story.origin.as_ref().map(|origin| origin.context.clone()).unwrap_or_default();
         Self {
             name,
             flow,
@@ -362,28 +373,13 @@ impl RunDetails {
             parent: parent.map(|(entity_type, id, run)| RunName::new(entity_type, id, run)),
             round,
             left,
-            steps: steps.into_iter().map(StepDetails::of).collect(),
+            steps: steps.into_iter().map(|step| StepDetails::of(step, &story, controls)).collect(),
             read_ms,
-        }
-    }
-}
-
-impl RunSummary {
-    fn of(entity_type: &str, line: RunLine) -> Self {
-        let RunLine { entity, run, flow, version, state, step, began, ended, has_cancel, is_bound, is_stuck, left } =
-            line;
-        Self {
-            name: RunName::new(entity_type, entity, run),
-            flow,
-            version,
-            state,
-            step,
-            began_ms: began,
-            ended_ms: ended,
-            has_cancel,
-            is_bound,
-            is_stuck,
-            left,
+            started_by: story.origin.map(RunStart::of),
+            caller: context.caller().map(ToString::to_string),
+            traceparent: context.trace().map(|trace| trace.traceparent().to_owned()),
+            is_paused,
+            values: RunValues::new(story.input, result),
         }
     }
 }
@@ -398,49 +394,13 @@ impl Inspectors {
         Ok(())
     }
 
-    pub(crate) async fn list_runs(&self, query: &RunQuery) -> Result<RunList, MonitorError> {
-        self.check_level_of_runs()?;
-        let mut inspectors = match &query.entity_type {
-            Some(entity_type) => vec![self.of(entity_type)?],
-            None => self.in_groups(),
-        };
-        // Entities have no flows in a database.
-        inspectors.retain(|inspector| inspector.declaration.store.is_none());
-
-        let filter = RunFilter {
-            entity: query.id.clone(),
-            flow: query.flow.clone(),
-            step: query.step.clone(),
-            states: query.states.clone(),
-            has_short_names: true,
-        };
-
-        let mut runs = Vec::new();
-        for inspector in inspectors {
-            let entity_type = &inspector.declaration.name;
-            let after = match &query.after {
-                Some(after) if *entity_type < after.entity_type => continue,
-                Some(after) if *entity_type == after.entity_type => Some((&after.id, &*after.run)),
-                _ => None,
-            };
-            // One more run shows whether another page follows.
-            let mut lines = inspector.list_runs(filter.clone(), after).take(query.limit.saturating_add(1) - runs.len());
-            while let Some(line) = lines.try_next().await? {
-                runs.push(RunSummary::of(entity_type, line));
-            }
-            if runs.len() > query.limit {
-                runs.truncate(query.limit);
-                return Ok(RunList { runs, has_more: true });
-            }
-        }
-        Ok(RunList { runs, has_more: false })
-    }
-
     pub(crate) async fn run_details(&self, name: &RunName) -> Result<RunDetails, MonitorError> {
         self.check_level_of_runs()?;
-        let view = self.of(&name.entity_type)?.urgent().run(&name.id, &name.run).await.map_err(unread)?;
-        let view =
-            view.ok_or_else(|| MonitorError::NotFound(format!("{name}; it may have ended, and is no longer kept")))?;
-        Ok(RunDetails::of(name.clone(), view, millis(self.core.env().now())))
+        let inspector = self.of(&name.entity_type)?.urgent();
+        let run = inspector.run(&name.id, &name.run, self.core.level()).await.map_err(unread)?;
+        let (view, story) =
+            run.ok_or_else(|| MonitorError::NotFound(format!("{name}; it may have ended, and is no longer kept")))?;
+        let controls = self.entity_types.steering().controls();
+        Ok(RunDetails::of(name.clone(), view, story, &controls, millis(self.core.env().now())))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -10,15 +9,15 @@ use serde::Serialize;
 
 use super::Inspectors;
 use super::recount::Recount;
+use super::values::{Unshown, show_masked};
 use crate::actor::{Env, Registered};
 use crate::base::{EntityId, Level, StableMap, label, line, stable_hash_parts};
-use crate::codec::stack;
 use crate::entity::table::{StuckCount, StuckRow};
 use crate::entity::{Stuck, StuckKind};
 use crate::ledger::{RunKey, StoredMessage, millis};
 use crate::node::core::Core;
 use crate::node::ops::report::{MonitorError, unread};
-use crate::state::{ShowFields, masked};
+use crate::state::ShowFields;
 
 /// The stuck work of all entity types.
 #[derive(Clone, Debug, Serialize)]
@@ -109,17 +108,10 @@ impl StuckMessage {
     ///
     /// Fails if `A` does not have this message, or cannot decode it. The error contains no value of the message.
     pub fn show<A: Registered>(&self, show: &mut impl ShowFields) -> Result<(), MonitorError> {
-        let refused = |why: &str| MonitorError::Refused(format!("cannot show the message: {why}"));
-        let tag = self.message.tag_in(A::NAME, A::MESSAGES).map_err(|_| refused("this program lacks its type"))?;
-        let (_, body) = self.message.caller().map_err(|_| refused("the stored bytes are damaged"))?;
-        let shown = stack::on_large(|| {
-            let _inside = self.env.enter();
-            catch_unwind(AssertUnwindSafe(|| masked(|| A::__show_message(tag, &body, show)).0))
-        });
-        match shown {
-            Ok(true) => Ok(()),
-            Ok(false) | Err(_) => Err(refused("this program cannot decode it")),
-        }
+        let refused = |why: Unshown| MonitorError::Refused(format!("cannot show the message: {why}"));
+        let tag = self.message.tag_in(A::NAME, A::MESSAGES).map_err(|_| refused(Unshown::NoType))?;
+        let (_, body) = self.message.caller().map_err(|_| refused(Unshown::Damaged))?;
+        show_masked(&self.env, tag, &body, &mut |tag, body| A::__show_message(tag, body, show)).map_err(refused)
     }
 }
 
