@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod callers;
 mod clusters;
 mod edits;
 mod handovers;
@@ -12,4 +13,5 @@ mod runs;
 mod stage;
 mod steps;
 mod stopping;
+mod stories;
 mod stranded;
