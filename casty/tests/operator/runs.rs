@@ -49,11 +49,45 @@ fn a_run_shows_its_steps_and_undos() {
     let expected = "\
 order ann 7f
 shop::Checkout, version 1: undoing, begun 1m ago
+Started by: a request
+Input: {\"seat\":\"opera\"}
    1  call shop::Buy to order opera: ended after 2s
       undo: under way, 3 failures: closed
 Cancel: operator
 ";
     assert_eq!(out, expected);
+}
+
+#[test]
+fn a_run_shows_its_error_its_caller_a_timeout_and_a_pause_as_text() {
+    let changes = [
+        ("/caller", json!(HOSTILE)),
+        ("/input/seat", json!(HOSTILE)),
+        ("/traceparent", json!("00-4bf9-00f0-01")),
+        ("/steps/0/began_ms", json!(1_000)),
+        ("/steps/0/ended_ms", json!(2_250)),
+        ("/steps/0/has_timed_out", json!(true)),
+        ("/steps/0/is_paused", json!(true)),
+    ];
+    let mut failed = with(run(""), changes);
+    failed["result"] = json!({ "Err": "sold out" });
+
+    let out = Mock::new([ok(failed)]).run(&["runs", "show", "order", "ann", "7f"]).out;
+    for part in
+        ["\nCaller: ", "\nTrace: 4bf9\n", "\nError: \"sold out\"\n", "timed out after 1.25s", "target is paused"]
+    {
+        assert!(out.contains(part) && !out.contains('\u{1b}'), "{part}: {out}");
+    }
+}
+
+#[test]
+fn a_list_by_time_continues_at_the_time_of_its_last_run() {
+    let page = |has_more| edited("runs", [("/runs/1/began_ms", json!(1_500)), ("/has_more", json!(has_more))]);
+    let mock = Mock::new([page(true), page(false)]);
+    assert_eq!(mock.run(&["runs", "--since", "1970-01-01T00:00:01Z", "--before", "1970-01-01T00:00:02Z"]).code, 0);
+    let requests = mock.requests();
+    assert!(requests[0].contains("since_ms=1000&until_ms=2000"), "{requests:?}");
+    assert!(requests[1].contains("since_ms=1000&until_ms=1500&limit=98&after_type=order"), "{requests:?}");
 }
 
 #[test]
@@ -70,7 +104,10 @@ fn a_cancel_of_many_takes_the_queued_runs_first_and_fails_if_one_goes_on() {
 
 #[test]
 fn nothing_is_cancelled_or_skipped_without_a_target_or_without_consent() {
-    for arguments in [&["cancel", "--yes"][..], &["cancel", "order", "ann", "7f"], &["skip", "order", "ann", "7f"]] {
+    let limited = &["--limit", "5", "cancel", "--flow", "checkout", "--yes"];
+    for arguments in
+        [&["cancel", "--yes"][..], limited, &["cancel", "order", "ann", "7f"], &["skip", "order", "ann", "7f"]]
+    {
         let mock = Mock::new([ok(run(""))]);
         assert_ne!(mock.run(&[&["runs"], arguments].concat()).code, 0);
         assert_eq!(mock.requests(), [""; 0]);

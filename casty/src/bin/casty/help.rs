@@ -97,9 +97,8 @@ fn complete_page(command: Command, parent: &str, inherited: &[Arg]) -> Command {
 /// Adapts the description of a shared option to what it does in one command.
 fn adapt(option: Arg, path: &str) -> Arg {
     match (path, option.get_long().unwrap_or_default()) {
-        ("runs show" | "runs skip", "type" | "id" | "flow" | "step" | "state") | ("archive retire", "wait") => {
-            option.hide(true)
-        }
+        ("runs show" | "runs skip", "type" | "id" | "flow" | "step" | "state" | "since" | "before" | "run")
+        | ("archive retire", "wait") => option.hide(true),
         ("runs cancel", "state") => option
             .hide_possible_values(true)
             .help("Select only the runs in this state: queued, open, or running for both"),

@@ -10,6 +10,7 @@ use super::admin::Access;
 use super::audit::Changes;
 use super::flows::{Run, relative};
 use super::names::{EntityArgs, EntityName};
+use super::runs::{Summary, excerpt};
 use super::stuck::Stuck;
 use crate::output::{self, Exit, Failure, Text, count, note, or_empty, print, span, table};
 
@@ -132,6 +133,11 @@ struct Entity {
     stuck_incoming: Vec<Stuck>,
     /// Nodes of 0.1.2 do not send this.
     changes: Option<Changes>,
+    /// Nodes of 0.1.3 do not send these two.
+    #[serde(default)]
+    runs: Vec<Summary>,
+    #[serde(default)]
+    has_more_runs: bool,
 }
 
 #[derive(Deserialize)]
@@ -171,7 +177,8 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
         if items.is_empty() { items } else { format!("{title}\n{items}") }
     };
     let flows = entity.flows.iter().map(|run| run.describe(entity.read_ms)).collect();
-    let mut parts = vec![summary(entity), fields(entity), reminders(entity), flows];
+    let mut parts =
+        vec![summary(entity), fields(entity), reminders(entity), excerpt(&entity.runs, entity.has_more_runs), flows];
     parts.extend([stuck("STUCK", &entity.stuck), stuck("POSTS THAT FAIL HERE", &entity.stuck_incoming)]);
     parts.extend(entity.changes.as_ref().map(Changes::section));
     parts.retain(|part| !part.is_empty());

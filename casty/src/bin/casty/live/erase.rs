@@ -91,7 +91,10 @@ pub(super) fn erase(Erase { entity, yes, texts, dry_run, wait, access }: &Erase)
     let entity = entity.resolve(&admin)?;
     if !yes && !dry_run {
         need_terminal()?;
-        confirm(format_args!("This deletes {entity} for good, and its id in the audit record.\n{UNDOS}\nErase it?"))?;
+        let runs = super::runs::unfinished(&admin, &entity);
+        confirm(format_args!(
+            "This deletes {entity} for good, and its id in the audit record.\n{runs}{UNDOS}\nErase it?"
+        ))?;
     }
     let body = json!({ "type": entity.entity_type, "id": entity.id, "texts": texts, "dry_run": dry_run });
     let answer = admin.post_slow::<Erased>("erase", &body, wait.or(access.timeout).unwrap_or(TIMEOUT))?;

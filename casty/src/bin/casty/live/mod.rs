@@ -22,6 +22,7 @@ mod progress;
 mod put_back;
 mod repair;
 mod report;
+mod run_details;
 mod runs;
 mod seen;
 mod status;

@@ -1,13 +1,15 @@
 //! `casty put-back --backup` and `casty delete` repair one entity.
 
+use casty::durable::RunId;
 use casty::monitor::EntityDiff;
 use clap::Args;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use super::admin::{Access, Admin};
 use super::diff;
 use super::names::{EntityArgs, EntityName};
+use super::runs::{self, Summary};
 use crate::output::{Exit, Failure, Text, confirm, need_terminal};
 
 #[derive(Args, Clone, Debug)]
@@ -76,10 +78,15 @@ pub(super) fn put_back(
 }
 
 /// The work that a deleted entity had. A node of release 0.1.2 does not say.
-#[derive(Deserialize, Serialize)]
+#[derive(Deserialize)]
 struct Deleted {
     reminders: Option<Vec<String>>,
     flows: Option<Vec<StoppedFlow>>,
+    /// A node of release 0.1.3 does not send these two.
+    #[serde(default)]
+    runs: Vec<Summary>,
+    #[serde(default)]
+    has_more_runs: bool,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -99,11 +106,19 @@ impl Deleted {
         }
         let Some(flows) = &self.flows else { return format!("{text}{UNDOS}\n") };
         for StoppedFlow { name, called } in flows {
-            text += &format!("Its flow {} stops, and posts the undos of its calls.", Text(name.clone()));
+            let name = Text(name.clone());
+            text += &if name.0.parse::<RunId<()>>().is_ok() {
+                format!("Unless it is past the point of no return, its run {name} stops and runs its undos.")
+            } else {
+                format!("Its flow {name} stops, and posts the undos of its calls.")
+            };
             if !called.is_empty() {
                 text += &format!(" They may change {}.", joined(called));
             }
             text.push('\n');
+        }
+        if !self.runs.is_empty() {
+            text += &format!("Its runs before the delete:\n{}", runs::excerpt(&self.runs, self.has_more_runs));
         }
         text
     }
@@ -114,11 +129,19 @@ pub(super) fn delete(Delete { entity, yes, access }: &Delete) -> Result<Exit, Fa
     let entity = entity.resolve(&admin)?;
     if !yes {
         need_terminal()?;
-        confirm(format_args!("This deletes {entity} for good, with its maps and reminders.\n{UNDOS}\nDelete it?"))?;
+        let runs = runs::unfinished(&admin, &entity);
+        confirm(format_args!(
+            "This deletes {entity} for good, with its maps and reminders.\n{runs}{UNDOS}\nDelete it?"
+        ))?;
     }
     let body = json!({ "type": entity.entity_type, "id": entity.id });
-    let deleted = admin.with_progress(|| admin.post::<Deleted>("delete", &body))?.value;
-    let json = json!({ "type": entity.entity_type, "id": entity.id, "state": "deleted", "reminders": deleted.reminders, "flows": deleted.flows });
+    let answer = admin.with_progress(|| admin.post::<Deleted>("delete", &body))?;
+    let deleted = answer.value;
+    let mut json = json!({ "type": entity.entity_type, "id": entity.id, "state": "deleted", "reminders": deleted.reminders, "flows": deleted.flows });
+    let sent: Map<String, Value> = serde_json::from_str(&answer.json).unwrap_or_default();
+    for (name, value) in sent {
+        json[name] = value;
+    }
     admin.print(&json.to_string(), format!("{entity} is deleted.\n{}", deleted.describe()))?;
     Ok(Exit::Ok)
 }

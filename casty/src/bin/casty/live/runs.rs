@@ -1,6 +1,7 @@
 //! `casty runs` lists, shows and cancels the runs of flows, and skips their undos.
 
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,9 @@ use serde_json::value::RawValue;
 use super::admin::{Access, Admin, Answer};
 use super::flows::relative;
 use super::names::{EntityName, Scope, ScopeArgs};
-use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, now_ms, or_empty, span, table};
+use super::run_details::{Run, Step};
+use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, now_ms, or_empty, table};
+use crate::times;
 
 /// How many runs one request lists, and how many it cancels.
 const PAGE_RUNS: usize = 1_000;
@@ -47,6 +50,9 @@ struct Listing {
     /// The maximum number of runs to list [default: 100]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
+    /// List the newest runs first, instead of ordering them by entity
+    #[arg(long)]
+    newest: bool,
 }
 
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -67,18 +73,31 @@ struct Filter {
     #[arg(long, alias = "outcome", global = true, value_delimiter = ',',
         value_parser = ["running", "queued", "open", "undoing", "succeeded", "failed", "cancelled"])]
     state: Vec<String>,
+    /// Select only the runs that started at or after this time, newest first
+    #[arg(long, value_name = "TIME", global = true, value_parser = times::past)]
+    since: Option<SystemTime>,
+    /// Select only the runs that started before this time, newest first
+    #[arg(long, value_name = "TIME", global = true, value_parser = times::past)]
+    before: Option<SystemTime>,
+    /// Select only the run with this id, for example from a log line
+    #[arg(long = "run", id = "of_run", value_name = "RUN", global = true)]
+    run: Option<String>,
+    #[arg(skip)]
+    newest_first: bool,
+    #[arg(skip)]
+    parent: Option<Target>,
 }
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
     /// List runs (the default)
     List(Listing),
-    /// Show a run's steps and undos
+    /// Show a run's input, result, steps, undos and children
     #[command(override_usage = "casty runs show [OPTIONS] <TYPE/ID> <RUN>")]
     Show(TargetArgs),
     /// Cancel one run, or all that match the filters, and undo their steps
     #[command(override_usage = "casty runs cancel [OPTIONS] <TYPE/ID> <RUN>
-       casty runs cancel [OPTIONS] <--type <TYPE>|--flow <FLOW>|--step <STEP>|--state <STATE>>...")]
+       casty runs cancel [OPTIONS] <--type <TYPE>|--flow <FLOW>|--step <STEP>|--state <STATE>|--since <TIME>|--before <TIME>|--run <RUN>>...")]
     Cancel {
         #[command(flatten)]
         target: TargetArgs,
@@ -108,6 +127,7 @@ struct TargetArgs {
 }
 
 /// One run.
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Target {
     name: String,
     entity: String,
@@ -126,6 +146,38 @@ impl TargetArgs {
 }
 
 impl Filter {
+    /// Returns the query for the page that follows `last`.
+    fn query(&self, limit: usize, last: Option<&Summary>) -> Vec<(&'static str, String)> {
+        let has_time = self.since.is_some() || self.before.is_some();
+        let is_by_time = self.newest_first || has_time || self.run.is_some() || self.parent.is_some();
+        let until = match last {
+            Some(last) if is_by_time => Some(last.began_ms),
+            _ => self.before.map(times::millis),
+        };
+
+        let given = [
+            ("type", self.entity_type.clone()),
+            ("id", self.id.clone()),
+            ("flow", self.flow.clone()),
+            ("step", self.step.clone()),
+            ("state", (!self.state.is_empty()).then(|| self.state.join(","))),
+            ("newest_first", self.newest_first.then(|| true.to_string())),
+            ("since_ms", self.since.map(|since| times::millis(since).to_string())),
+            ("until_ms", until.map(|until| until.to_string())),
+            ("run", self.run.clone()),
+            ("limit", Some(limit.to_string())),
+        ];
+        let mut query: Vec<_> = given.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+
+        if let Some(Target { name, entity, run }) = self.parent.clone() {
+            query.extend([("parent_type", name), ("parent_id", entity), ("parent_run", run)]);
+        }
+        if let Some(Summary { r#type, id, run, .. }) = last {
+            query.extend([("after_type", r#type.0.clone()), ("after_id", id.0.clone()), ("after_run", run.0.clone())]);
+        }
+        query
+    }
+
     /// Replaces the state `running`, which the admin service does not know, with these states.
     fn expand_running(&mut self, states: &[&str]) {
         if self.state.iter().any(|state| state == "running") {
@@ -156,83 +208,6 @@ pub(super) struct Summary {
     left: u64,
 }
 
-#[derive(Deserialize)]
-struct Run {
-    r#type: Text,
-    id: Text,
-    run: Text,
-    flow: Text,
-    version: u64,
-    state: Text,
-    began_ms: u64,
-    ended_ms: Option<u64>,
-    deadline_ms: Option<u64>,
-    cancel: Option<Cancel>,
-    bound_by: Option<u64>,
-    stuck: Option<Text>,
-    skip: Option<u64>,
-    parent: Option<Parent>,
-    round: u64,
-    steps: Vec<Step>,
-    read_ms: u64,
-}
-
-#[derive(Deserialize)]
-struct Parent {
-    r#type: Text,
-    id: Text,
-    run: Text,
-}
-
-#[derive(Deserialize)]
-struct Cancel {
-    cause: Text,
-    reason: Option<Text>,
-    is_forced: bool,
-    waits: bool,
-}
-
-#[derive(Deserialize)]
-struct Step {
-    number: u64,
-    kind: Text,
-    name: Text,
-    target_type: Option<Text>,
-    target_id: Option<Text>,
-    state: Text,
-    began_ms: Option<u64>,
-    ended_ms: Option<u64>,
-    deadline_ms: Option<u64>,
-    failures: u64,
-    error: Option<Text>,
-    undo: Option<Undo>,
-    items: Option<Items>,
-}
-
-#[derive(Deserialize)]
-struct Items {
-    total: u64,
-    succeeded: u64,
-    refused: u64,
-    open: u64,
-    left: u64,
-    named: Vec<Item>,
-}
-
-#[derive(Deserialize)]
-struct Item {
-    target_type: Text,
-    target_id: Text,
-    state: Text,
-}
-
-#[derive(Deserialize)]
-struct Undo {
-    state: Text,
-    failures: u64,
-    error: Option<Text>,
-}
-
 #[derive(Default, Deserialize, Serialize)]
 struct Cancelled {
     done: Vec<Box<RawValue>>,
@@ -254,12 +229,23 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     }
 
     match action {
-        None => list(&admin, &listing.scope, filter, listing.limit),
+        None => list(&admin, listing, filter),
         // A cancel that ignored the entity before it would reach the runs of all entities.
         Some(_) if has_scope => Err(Exit::Usage.because(
             "cannot use an argument before the command; put the command first, as in `casty runs list TYPE ID`",
         )),
-        Some(Action::List(Listing { scope, limit })) => list(&admin, scope, filter, limit.or(listing.limit)),
+        Some(Action::List(own)) => {
+            let both = Listing {
+                scope: own.scope.clone(),
+                limit: own.limit.or(listing.limit),
+                newest: own.newest || listing.newest,
+            };
+            list(&admin, &both, filter)
+        }
+        Some(Action::Cancel { .. }) if has_filter && (listing.limit.is_some() || listing.newest) => Err(Exit::Usage
+            .because(
+                "cannot use `--limit` or `--newest`: a cancel reaches all runs that match; narrow the filters instead",
+            )),
         Some(Action::Cancel { target, force, yes }) => match (&target.words[..], has_filter) {
             ([_, _, ..], false) => cancel_one(&admin, &target.resolve(&admin)?, *force, *yes),
             ([], true) => cancel_all(&admin, filter, *force, *yes),
@@ -267,11 +253,7 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
                 .because("cannot tell which runs are meant; give `TYPE ID RUN`, or filters such as `--flow`")),
         },
         Some(_) if has_filter => Err(Exit::Usage.because("cannot use filters for one run; give only `TYPE ID RUN`")),
-        Some(Action::Show(target)) => {
-            let answer = read(&admin, &target.resolve(&admin)?)?;
-            admin.print(&answer.json, answer.value.describe())?;
-            Ok(Exit::Ok)
-        }
+        Some(Action::Show(target)) => show(&admin, target.resolve(&admin)?),
         Some(Action::Skip { target, yes }) => skip(&admin, &target.resolve(&admin)?, *yes),
     }
 }
@@ -280,27 +262,49 @@ fn read(admin: &Admin, Target { name, entity, run }: &Target) -> Result<Answer<R
     admin.with_progress(|| admin.get("run", &[("type", name), ("id", entity), ("run", run)]))
 }
 
+fn show(admin: &Admin, target: Target) -> Result<Exit, Failure> {
+    let answer = read(admin, &target)?;
+    let mut text = answer.value.describe();
+    if answer.value.has_children() && !admin.prints_json {
+        text += &section(admin, "\nRuns that it started:", &Filter { parent: Some(target), ..Filter::default() });
+    }
+    admin.print(&answer.json, text)?;
+    Ok(Exit::Ok)
+}
+
+/// Returns the unfinished runs of an entity, for the question before its delete.
+pub(super) fn unfinished(admin: &Admin, entity: &EntityName) -> String {
+    let filter = Filter {
+        entity_type: Some(entity.entity_type.clone()),
+        id: Some(entity.id.clone()),
+        state: ["queued", "open", "undoing"].map(str::to_owned).into(),
+        ..Filter::default()
+    };
+    section(admin, "Its unfinished runs:", &filter)
+}
+
+/// Returns the first runs of a filter under a title. The rest of the output is useful even if they cannot be read.
+fn section(admin: &Admin, title: &str, filter: &Filter) -> String {
+    match listed(admin, filter, NAMED_RUNS) {
+        Ok((runs, _)) if runs.is_empty() => String::new(),
+        Ok((runs, all)) => format!("{title}\n{}", excerpt(&runs, all.has_more)),
+        Err(failure) => format!("{title} unknown ({})\n", failure.text),
+    }
+}
+
+/// Returns the table of some runs, and says if there are others.
+pub(super) fn excerpt(runs: &[Summary], has_more: bool) -> String {
+    table_of(runs) + if has_more { "There are more; see `casty runs --newest`.\n" } else { "" }
+}
+
 /// Reads the first runs of a filter, a page at a time. Each has its JSON.
 fn listed(admin: &Admin, filter: &Filter, limit: usize) -> Result<(Vec<Summary>, List), Failure> {
-    let states = filter.state.join(",");
-    let states = (!states.is_empty()).then_some(states);
-    let given = [
-        ("type", &filter.entity_type),
-        ("id", &filter.id),
-        ("flow", &filter.flow),
-        ("step", &filter.step),
-        ("state", &states),
-    ];
     let progress = admin.progress();
     let mut runs = Vec::<Summary>::new();
     let mut all = List { runs: Vec::new(), has_more: true };
     while all.has_more && runs.len() < limit {
-        let wanted = (limit - runs.len()).min(PAGE_RUNS).to_string();
-        let mut query: Vec<_> = given.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))).collect();
-        query.push(("limit", &wanted));
-        if let Some(last) = runs.last() {
-            query.extend([("after_type", &*last.r#type.0), ("after_id", &*last.id.0), ("after_run", &*last.run.0)]);
-        }
+        let query = filter.query((limit - runs.len()).min(PAGE_RUNS), runs.last());
+        let query: Vec<_> = query.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let page = admin.get::<List>("runs", &query)?.value;
         for run in &page.runs {
             runs.push(serde_json::from_str(run.get()).map_err(|error| admin.strange(error))?);
@@ -329,9 +333,9 @@ pub(super) fn under_way(admin: &Admin, entity_type: &str, flow: &str) -> Result<
     Ok(listed(admin, &filter, usize::MAX)?.0)
 }
 
-fn list(admin: &Admin, scope: &ScopeArgs, filter: &Filter, limit: Option<u32>) -> Result<Exit, Failure> {
+fn list(admin: &Admin, Listing { scope, limit, newest }: &Listing, filter: &Filter) -> Result<Exit, Failure> {
     let Scope { entity_type, id } = scope.resolve(admin, filter.entity_type.as_deref(), filter.id.as_deref())?;
-    let mut filter = Filter { entity_type, id, ..filter.clone() };
+    let mut filter = Filter { entity_type, id, newest_first: *newest, ..filter.clone() };
     filter.expand_running(&["queued", "open", "undoing"]);
 
     let (runs, all) = listed(admin, &filter, limit.unwrap_or(LISTED_RUNS) as usize)?;
@@ -365,90 +369,6 @@ fn table_of(runs: &[Summary]) -> String {
         ]
     };
     table(["TYPE", "ID", "RUN", "FLOW", "STATE", "STEP", "BEGUN", "NOTES"], runs.iter().map(row))
-}
-
-fn failures(failures: u64, error: Option<&Text>) -> String {
-    or_empty(error.map(|error| format!(", {}: {error}", count(failures, "failure"))))
-}
-
-impl Step {
-    fn title(&self) -> String {
-        let target =
-            self.target_type.as_ref().map(|target| format!(" to {target} {}", or_empty(self.target_id.as_ref())));
-        format!("{} {}{}", self.kind, self.name, or_empty(target))
-    }
-
-    fn describe(&self, now_ms: u64) -> String {
-        let time = self.began_ms.map(|began| match self.ended_ms {
-            Some(ended) => format!(" after {}", span(ended.saturating_sub(began))),
-            None => format!(" for {}", span(now_ms.saturating_sub(began))),
-        });
-        let next = if self.kind.0 == "attempt" { "next try" } else { "ends" };
-        let deadline = self.deadline_ms.map(|deadline| format!(", {next} {}", relative(deadline, now_ms)));
-        let failed = failures(self.failures, self.error.as_ref());
-        let mut text = format!(
-            "{:4}  {}: {}{}{}{failed}\n",
-            self.number,
-            self.title(),
-            self.state,
-            or_empty(time),
-            or_empty(deadline)
-        );
-        if let Some(Undo { state, failures: count, error }) = &self.undo {
-            let left = if matches!(&*state.0, "skipped" | "lacking") { ", so the effect is left" } else { "" };
-            text += &format!("      undo: {state}{left}{}\n", failures(*count, error.as_ref()));
-        }
-        // The line of a child has its target and its state.
-        if let Some(Items { total, succeeded, refused, open, left, named }) = &self.items
-            && (self.target_type.is_none() || *left > 0)
-        {
-            let total = count(*total, "item");
-            text += &format!("      {total}: {succeeded} succeeded, {refused} refused, {open} open, {left} left\n");
-            for Item { target_type, target_id, state } in named {
-                text += &format!("        {state}: {target_type} {target_id}\n");
-            }
-        }
-        text
-    }
-}
-
-impl Run {
-    fn name(&self) -> String {
-        format!("{} {} {}", self.r#type, self.id, self.run)
-    }
-
-    fn describe(&self) -> String {
-        let Self { flow, version, state, read_ms: now_ms, .. } = self;
-        let ended = self.ended_ms.map(|ended| format!(", ended {}", relative(ended, *now_ms)));
-        let deadline = self.deadline_ms.map(|deadline| format!(", deadline {}", relative(deadline, *now_ms)));
-        let began = relative(self.began_ms, *now_ms);
-        let mut text = format!(
-            "{}\n{flow}, version {version}: {state}, begun {began}{}{}\n",
-            self.name(),
-            or_empty(ended),
-            or_empty(deadline)
-        );
-        if let Some(Parent { r#type, id, run }) = &self.parent {
-            text += &format!("Parent: {type} {id} {run}\n");
-        }
-        if self.round > 0 {
-            text += &format!("Round {}\n", self.round + 1);
-        }
-        text.extend(self.steps.iter().map(|step| step.describe(*now_ms)));
-        if let Some(Cancel { cause, reason, is_forced, .. }) = &self.cancel {
-            let reason = or_empty(reason.as_ref().map(|reason| format!(": {reason}")));
-            text += &format!("Cancel: {cause}{}{reason}\n", if *is_forced { ", forced" } else { "" });
-        }
-        if let Some(step) = self.bound_by
-            && state.0 == "open"
-        {
-            text += &format!("Step {step} has no undo, so only a cancel with `--force` ends this run early.\n");
-        }
-        if let Some(why) = &self.stuck {
-            text += &format!("Stuck: {why}\n");
-        }
-        text
-    }
 }
 
 /// Returns what the cancel of runs does, as the end of a question.
