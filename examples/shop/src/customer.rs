@@ -94,7 +94,7 @@ impl Customer {
     }
 
     /// Returns the cents that the card has paid.
-    #[flow(then = Self::charged, at_once = 16)]
+    #[flow(then = Self::charged, at_once = 16, keep_input)]
     async fn charge(flow: &mut Run<'_, Self>, cents: i64) -> Result<i64, GaveUp> {
         let is_accepted = transfer(flow, cents).await?;
         Ok(if is_accepted { cents } else { 0 })

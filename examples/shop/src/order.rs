@@ -54,7 +54,10 @@ impl Order {
 
     /// Sells a seat if the customer pays in time. After an `Err` or a cancel, the seat is released. The debit has no undo, so a cancel
     /// comes too late after it.
-    #[flow(then = Self::checked_out)]
+    ///
+    /// A finished run keeps its input, so that support can see which seat a failed order asked for. The input outlives
+    /// an erasure until the run expires, so it holds only ids.
+    #[flow(then = Self::checked_out, keep_input)]
     pub(crate) async fn checkout(
         flow: &mut Run<'_, Self>,
         customer: String,
