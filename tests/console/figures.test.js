@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 
-import { bytes, duration, latency, quote } from '../../casty-http/console/assets/format.js';
+import { bytes, duration, elapsed, latency, quote } from '../../casty-http/console/assets/format.js';
 import { baseline, p99, wantedAfter, withReport, withSamples } from '../../casty-http/console/assets/history.js';
 import { parse, print } from '../../casty-http/console/assets/json.js';
 import { START_MS, report, samples } from './reports.js';
@@ -27,6 +27,7 @@ test('figures have fitting units', () => {
   assert.deepEqual([0, 1023, 6348, 3 * 2 ** 20].map(bytes), ['0 B', '1,023 B', '6.2 KiB', '3 MiB']);
   assert.deepEqual([30, 4560, 212_000, 1.5e6].map(latency), ['30 µs', '4.6 ms', '212 ms', '1.5 s']);
   assert.deepEqual([-5, 498_000, 3_605_000, 90_000_000].map(duration), ['0 s', '8 min 18 s', '1 h', '1 d 1 h']);
+  assert.deepEqual([-5, 0, 999, 1000, 2034, 498_000].map(elapsed), ['<1 ms', '<1 ms', '999 ms', '1 s', '2.034 s', '8 min 18 s']);
 });
 
 test('the 99th percentile lies in its bucket', () => {

@@ -124,12 +124,24 @@ export class Mock {
   #find = ({ type, id, run }) => this.runs.find((it) => it.type === type && it.id === id && it.run === run);
 
   /** @param {Record<string, string>} input @returns {Answer} */
-  #listRuns({ type, flow, step, state, limit = '50', after_type, after_id, after_run }) {
+  #listRuns({
+    type, id, run, flow, step, state, limit = '50', newest_first, since_ms, until_ms,
+    parent_type, parent_id, parent_run, after_type, after_id, after_run, ...unknown
+  }) {
+    if (Object.keys(unknown).length) return problem(400, `cannot read the query: unknown field ${Object.keys(unknown)}`);
     const after = this.#find({ type: after_type, id: after_id, run: after_run });
+    const isNewestFirst = newest_first ?? since_ms ?? until_ms ?? run ?? parent_run;
+    if (isNewestFirst && after && Number(until_ms) !== after.began_ms) return problem(400, 'cannot read the query: wrong `until_ms`');
+
     /** @param {string | undefined} given @param {string | null} name */
     const isNamed = (given, name) => given === undefined || given === name || name?.endsWith(`.${given}`);
-    const rest = this.runs.slice(after ? this.runs.indexOf(after) + 1 : 0).map(reports.summary).filter((it) =>
-      it.type === (type ?? it.type) && isNamed(flow, it.flow) && isNamed(step, it.step) && (state ?? it.state).split(',').includes(it.state));
+    const sorted = isNewestFirst ? this.runs.toSorted((a, b) => b.began_ms - a.began_ms) : this.runs;
+    const rest = sorted.slice(after ? sorted.indexOf(after) + 1 : 0)
+      .filter((it) => it.began_ms >= Number(since_ms ?? 0) && (after || it.began_ms < Number(until_ms ?? Infinity)))
+      .filter(({ parent }) => !parent_run || (parent?.type === parent_type && parent.id === parent_id && parent.run === parent_run))
+      .filter((it) => it.type === (type ?? it.type) && it.id === (id ?? it.id) && it.run === (run ?? it.run))
+      .map(reports.summary)
+      .filter((it) => isNamed(flow, it.flow) && isNamed(step, it.step) && (state ?? it.state).split(',').includes(it.state));
     return json({ runs: rest.slice(0, Number(limit)), has_more: rest.length > Number(limit) });
   }
 

@@ -2,10 +2,10 @@
 
 import assert from 'node:assert/strict';
 
-import { eventually, sees, textOf } from './browser.js';
-import { button, focus, open, page, settled, tick, withMock } from './fixture.js';
+import { eventually, newTab, sees, textOf } from './browser.js';
+import { browser, button, focus, open, page, settled, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { fanOut, flows, run, runId, runs, step, stuck } from './reports.js';
+import { START_MS, fanOut, flows, run, runId, runs, step, stuck } from './reports.js';
 
 /** @import { Mock } from './mock.js' */
 
@@ -39,7 +39,7 @@ withMock('each count leads to its runs', async (mock) => {
     await lists(of.run);
     await page.goBack();
   }
-  assert(mock.requests.includes('runs ?type=account&flow=bank.PayOut&step=approval&state=open&limit=50'));
+  assert(mock.requests.includes('runs ?type=account&flow=bank.PayOut&step=approval&state=open&newest_first=true&limit=50'));
   await link('List all runs').click();
   await sees(page, '.stuck', 'PayOut version 2 pay_out of account/acme-007', 'open bound', 'undoing stuck', 'cancelled 2 steps not undone');
 });
@@ -62,7 +62,7 @@ withMock('the time line of a run places its steps, and leads to its parent and i
   const starts = await page.locator('.time i').evaluateAll((bars) => bars.map((bar) => bar.getBoundingClientRect().left));
   assert(starts.length === 3 && starts[0] < starts[1] && starts[1] < starts[2], String(starts));
   await link('the runs of account/acme-007').click();
-  await eventually(async () => assert(mock.requests.includes('runs ?type=account&id=acme-007&limit=50')));
+  await eventually(async () => assert(mock.requests.includes('runs ?type=account&id=acme-007&newest_first=true&limit=50')));
   await page.goBack();
   await page.locator('[data-key="parent"]').click();
   await sees(page, '.facts', OPEN.run);
@@ -106,6 +106,46 @@ withMock('the next page begins after the last run, and keeps the filters', async
   assert.equal(await link('Next page').count(), 0);
   await link('First page').click();
   await lists(...Array.from({ length: 50 }, (_, i) => runId(2 * i)));
+});
+
+withMock('runs are listed newest first, and paging preserves the time range', async (mock) => {
+  mock.runs = Array.from({ length: 60 }, (_, i) => run(i, 'open', { began_ms: START_MS - 60_000 + i * 1000 }));
+  const pageFrom = (/** @type {number} */ newest) => Array.from({ length: 50 }, (_, i) => runId(newest - i));
+  await open(mock, 'inspect', '#/runs');
+  await lists(...pageFrom(59));
+  await page.getByLabel('Sort').selectOption('by entity');
+  await button('Filter').click();
+  await lists(...pageFrom(49).reverse());
+
+  await page.getByLabel('Started since').fill('2026-01-15T13:59:03');
+  await page.getByLabel('Started before').fill('2026-01-15T13:59:55');
+  await button('Filter').click();
+  await lists(...pageFrom(54));
+  assert.equal(await page.getByLabel('Sort').inputValue(), '');
+  await link('Next page').click();
+  await lists(runId(4), runId(3));
+  assert.equal(await page.getByLabel('Started before').inputValue(), '2026-01-15T13:59:55');
+  await link('First page').click();
+  await lists(...pageFrom(54));
+});
+
+withMock("the time filters use the browser's time zone, and survive a broken link", async (mock) => {
+  const { page: tokyo, errors } = await newTab(browser, { timezoneId: 'Asia/Tokyo' });
+  await open(mock, 'inspect', `#/runs?since_ms=${START_MS + 1000}&until_ms=soon`, tokyo);
+  assert.equal(await tokyo.getByLabel('Started since').inputValue(), '2026-01-15T23:00:01');
+  await tokyo.getByRole('button', { name: 'Filter' }).click();
+  await tokyo.waitForURL(`${mock.url}#/runs?since_ms=${START_MS + 1000}`);
+  await tokyo.close();
+  assert.deepEqual(errors, []);
+});
+
+withMock('a run is found by its id alone', async (mock) => {
+  await open(mock, 'inspect');
+  await page.keyboard.type(`/ ${BOUND.run}\n`);
+  await lists(BOUND.run);
+  await page.getByLabel('Run id').fill(`${QUEUED.run} `);
+  await button('Filter').click();
+  await lists(QUEUED.run);
 });
 
 withMock('the page of a run has its steps and undos, and follows the run', async (mock) => {

@@ -43,6 +43,16 @@ export function duration(ms) {
 /** Returns the time of day, or the date if that was long ago. @param {number} ms */
 export const clock = (ms, now = ms) => (now - ms > 20 * 3_600_000 ? day : time).format(ms);
 
+/** Like `duration`, but exact to the millisecond below a minute. @param {number} ms */
+export function elapsed(ms) {
+  if (ms < 1) return '<1 ms';
+  if (ms < 1000) return `${ms} ms`;
+  return ms < 60_000 ? `${ms / 1000} s` : duration(ms);
+}
+
+/** Returns the time of day, with the date unless that is today. @param {number} ms @param {number} now */
+export const timestamp = (ms, now) => (day.format(ms) === day.format(now) ? time.format(ms) : `${day.format(ms)} ${time.format(ms)}`);
+
 /** Makes a sentence of an error's text. @param {string} text */
 export const sentence = (text) =>
   text.replace(/^(cannot|the|a) /, (word) => word[0].toUpperCase() + word.slice(1)).replace(/[^.?!]$/, '$&.');

@@ -24,11 +24,27 @@ export const runsLink = (entries) => `#/runs${query(entries)}`;
 /** @param {RunName} name */
 export const runLink = ({ type, id, run }) => `#/run${query({ type, id, run })}`;
 
-/** Returns the filters and the page of the list of runs. They have the same names in the address and in the request. */
+/** The filters that the node only supports for a list that is sorted newest first. */
+const NEWEST_FIRST_FILTERS = ['run', 'since_ms', 'until_ms', 'parent_type', 'parent_id', 'parent_run'];
+
+/** Returns the filters and the page of the list of runs, as they are named in the address. */
 export function runsQuery() {
   const { params } = route();
   const pick = (/** @type {string[]} */ ...names) => Object.fromEntries(names.map((name) => [name, params.get(name)]));
-  return { filter: pick('type', 'id', 'flow', 'step', 'state'), after: pick('after_type', 'after_id', 'after_run') };
+  return {
+    filter: pick('type', 'id', 'flow', 'step', 'state', 'sort', ...NEWEST_FIRST_FILTERS),
+    after: pick('after_type', 'after_id', 'after_run', 'after_ms'),
+    isNewestFirst: params.get('sort') !== 'entity' || NEWEST_FIRST_FILTERS.some((name) => params.has(name)),
+  };
+}
+
+/** Returns the parameters that request the current page of runs. @returns {Query} */
+export function runsRequest() {
+  const { filter, after, isNewestFirst } = runsQuery();
+  const request = { ...filter, ...after, sort: null, after_ms: null };
+  if (!isNewestFirst) return request;
+  // The node takes `until_ms` as both a filter and a cursor. The address keeps them apart, so that paging preserves the filter.
+  return { ...request, until_ms: after.after_ms ?? filter.until_ms, newest_first: 'true' };
 }
 
 export function route() {

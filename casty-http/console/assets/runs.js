@@ -2,11 +2,12 @@
 
 import { cancelAll } from './cancel.js';
 import { flowName, runLabel, runState } from './flows.js';
-import { clock, plural, unqualified } from './format.js';
+import { elapsed, plural, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, failure, icon, onSubmit, roleTooLow } from './parts.js';
 import { runLink, runsLink, runsQuery } from './route.js';
 import { hasRole, runs } from './store.js';
+/** @import { Query } from './route.js' */
 
 const STATES = ['', 'queued,open,undoing', 'queued', 'open', 'undoing', 'succeeded', 'failed', 'cancelled'];
 
@@ -19,26 +20,58 @@ export const runList = (report) => html`
   ${hasRole('inspect') ? [filters(), list(report.time_ms)] : roleTooLow('runs')}`;
 
 function filters() {
-  const { filter } = runsQuery();
+  const { filter, isNewestFirst } = runsQuery();
   const state = filter.state ?? '';
   /** @param {string} label @param {string} name */
   const field = (label, name) =>
     html`<label>${label} <input name=${name} value=${filter[name] ?? ''} autocomplete="off" spellcheck="false"></label>`;
+  /** @param {string} label @param {string} name */
+  const timeField = (label, name) =>
+    html`<label class="wide">${label} <input type="datetime-local" step="1" name=${name} value=${localTime(filter[name])}></label>`;
   return html`
+    ${parentFilter(filter)}
     <form class="filters" @submit=${onSubmit((_, form) => apply(form))}>
       ${field('Entity type', 'type')}${field('Entity id', 'id')}${field('Flow', 'flow')}${field('Step', 'step')}
       <label>State <select name="state">${[...new Set([...STATES, state])].map(
         (value) => html`<option value=${value} ?selected=${value === state}>${value.replaceAll(',', ', ') || 'any'}</option>`,
       )}</select></label>
+      ${field('Run id', 'run')}
+      <label>Sort <select name="sort">
+        <option value="" ?selected=${isNewestFirst}>newest first</option>
+        <option value="entity" ?selected=${!isNewestFirst}>by entity</option>
+      </select></label>
+      ${timeField('Started since', 'since_ms')}${timeField('Started before', 'until_ms')}
       <button class="button">Filter</button>
     </form>`;
 }
 
+/** Names the parent that the list is limited to, because the form has no field for it. @param {Query} filter */
+function parentFilter({ parent_type: type, parent_id: id, parent_run: run, ...others }) {
+  if (!type || !run) return nothing;
+  const parent = { type, id: id ?? '', run };
+  return html`<p class="lede">Started by <a href=${runLink(parent)}>a run of ${type}/<bdi>${id}</bdi></a>.
+    <a href=${runsLink(others)}>Remove this filter</a></p>`;
+}
+
+/** Formats a time from the address for a `datetime-local` field. @param {string | null} ms */
+function localTime(ms) {
+  const time = new Date(Number(ms ?? NaN));
+  const shifted = new Date(time.getTime() - time.getTimezoneOffset() * 60_000);
+  return Number.isNaN(shifted.getTime()) ? '' : shifted.toISOString().slice(0, 19);
+}
+
+/** Converts the text of a field to its value in the address. @param {string} name @param {string} text */
+function filterValue(name, text) {
+  if (!text) return null;
+  if (name.endsWith('_ms')) return String(Math.max(0, Date.parse(text)));
+  return name === 'run' ? text.trim() : text;
+}
+
 /** @param {HTMLFormElement} form */
 function apply(form) {
-  const entries = [...new FormData(form)].map(([name, value]) => [name, value || null]);
-  const link = runsLink(Object.fromEntries(entries));
+  const entries = [...new FormData(form)].map(([name, value]) => [name, filterValue(name, String(value))]);
   const { filter, after } = runsQuery();
+  const link = runsLink({ ...filter, ...Object.fromEntries(entries) });
   if (link === runsLink({ ...filter, ...after })) runs.refresh();
   else location.hash = link;
   // An edited field ignores its attribute until it is reset, so it would not follow the address.
@@ -52,7 +85,10 @@ function list(now) {
   const { filter, after } = runsQuery();
   const isFirst = after.after_run === null;
   const last = value.runs.at(-1);
-  const next = value.has_more && last && runsLink({ ...filter, after_type: last.type, after_id: last.id, after_run: last.run });
+  const next =
+    value.has_more &&
+    last &&
+    runsLink({ ...filter, after_type: last.type, after_id: last.id, after_run: last.run, after_ms: String(last.began_ms) });
   return html`
     ${failure('This list is old.', error)}
     ${
@@ -81,7 +117,7 @@ function row(run, now) {
       <div>
         <h2>${flowName(run)}</h2>
         <p><a href=${link} data-key=${link}>${runLabel(run)}</a> of ${entityLink(run.type, run.id, `owner ${link}`)}</p>
-        <small>Began ${clock(run.began_ms, now)}${ended === null ? '' : `, ended ${clock(ended, now)}`}${
+        <small>Started ${timestamp(run.began_ms, now)}${ended === null ? '' : `, took ${elapsed(ended - run.began_ms)}`}${
           step === null ? nothing : html`, ${ended === null ? 'at' : 'last step'} <code title=${step}>${unqualified(step)}</code>`
         }</small>
       </div>

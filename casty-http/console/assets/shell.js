@@ -3,13 +3,13 @@
 import { token } from './admin.js';
 import { dialog } from './dialog.js';
 import { entities } from './entities.js';
-import { flowCounts } from './flows.js';
+import { flowCounts, isOlderForm } from './flows.js';
 import { clock, number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { nodeView } from './node.js';
 import { overview } from './overview.js';
 import { STATUSES, failure, icon, notice, onSubmit, pauses, pill } from './parts.js';
-import { entitiesLink, route } from './route.js';
+import { entitiesLink, route, runsLink } from './route.js';
 import { runView } from './run.js';
 import { runList } from './runs.js';
 import { cluster, hasRole, signIn, signOut, state, stuck } from './store.js';
@@ -83,7 +83,7 @@ function header(report) {
           ? html`
         <form class="find" @submit=${onSubmit((text, form) => open(report, text, form))}>
           ${icon('search')}
-          <input id="open" aria-label="Open an entity" placeholder="Open an entity: type/id" autocomplete="off"
+          <input id="open" aria-label="Open an entity or find a run" placeholder="Find type/id or a run id" autocomplete="off"
             spellcheck="false" aria-keyshortcuts="/" required><kbd aria-hidden="true">/</kbd>
         </form>`
           : nothing
@@ -96,11 +96,13 @@ function header(report) {
     </div></header>`;
 }
 
-/** Opens `type/id`. Both may contain slashes. @param {Cluster} report @param {string} text @param {HTMLFormElement} form */
+/** Finds a run by its id, or opens `type/id`. Both may contain slashes. @param {Cluster} report @param {string} text @param {HTMLFormElement} form */
 function open(report, text, form) {
   const known = report.types.map(({ name }) => name).filter((name) => `${text}/`.startsWith(`${name}/`));
   const type = known.sort().at(-1) ?? text.split('/')[0];
-  location.hash = entitiesLink({ type, id: text.slice(type.length + 1) || null });
+  const run = text.trim();
+  const isRunId = !known.length && !isOlderForm(run);
+  location.hash = isRunId ? runsLink({ run }) : entitiesLink({ type, id: text.slice(type.length + 1) || null });
   form.reset();
 }
 

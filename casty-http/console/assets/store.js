@@ -4,7 +4,7 @@ import { token } from './admin.js';
 import { wantedAfter, withReport, withSamples } from './history.js';
 import { shownFields, stuckList } from './json.js';
 import { Poll } from './poll.js';
-import { query, route, runsQuery } from './route.js';
+import { query, route, runsRequest } from './route.js';
 /** @import { Problem } from './admin.js' */
 /** @import { Question } from './dialog.js' */
 /** @import { Json } from './json.js' */
@@ -104,8 +104,7 @@ export function changed(change) {
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
   outcomes.watch(screen === 'flows' && hasRole('inspect') ? 'outcomes' : null);
-  const { filter, after: page } = runsQuery();
-  runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...filter, ...page, limit: '50' })}` : null);
+  runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...runsRequest(), limit: '50' })}` : null);
   run.watch(screen === 'run' && hasRole('inspect') ? `run${query({ type: route().type, id, run: route().run })}` : null);
   // An entity without state has no report, but posts to it can be stuck.
   if (entity.error?.status === 404) stuck.watch('stuck');
