@@ -186,6 +186,9 @@ interface Entity {
   live: { handler: { message: string; running_ms: number | null } | null; waiting: number } | null;
   reminders: { name: string; due_ms: number; repeats: boolean }[];
   flows: Run[];
+  /** Up to 10 each of the running, queued and finished runs, in that order. Each part is sorted newest first. */
+  runs?: RunSummary[];
+  has_more_runs?: boolean;
   stuck: Stuck[];
   /** The stuck posts of other entities to this one. */
   stuck_incoming: Stuck[];

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { eventually, newTab, sees, textOf } from './browser.js';
 import { browser, button, focus, open, page, settled, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { START_MS, fanOut, flows, run, runId, runs, step, stuck } from './reports.js';
+import { START_MS, fanOut, flows, run, runId, runs, step, stuck, summary } from './reports.js';
 
 /** @import { Mock } from './mock.js' */
 
@@ -299,4 +299,30 @@ withMock('an entity links its runs of both forms', async (mock) => {
   await sees(page, '.entity h2', 'pay_out Travel');
   const targets = await link('Show the run').evaluateAll((links) => links.map((it) => it.getAttribute('href')));
   assert.deepEqual(targets, [address({ ...OPEN, run: 'pay_out' }), address(OPEN)]);
+});
+
+withMock('an entity lists its running and recent runs', async (mock) => {
+  const failed = run(6, 'failed', { flow: 'bank.Refund', began_ms: START_MS - 86_400_000, ended_ms: START_MS - 86_399_958 });
+  mock.runs.push(failed);
+  mock.entity = { runs: [mock.runs[1], failed].map(summary), has_more_runs: true };
+  await open(mock, 'inspect', '#/entities?type=account&id=acme-042');
+  await sees(page, '.related', 'Travel Started 13:55:00, at hold open Refund Started Jan 14 14:00:00, took 42 ms failed');
+  assert.equal(mock.count('runs'), 0);
+  assert.equal(await link('Open the full list').getAttribute('href'), '#/runs?type=account&id=acme-042');
+  await link('Refund').click();
+  await sees(page, '.facts', failed.run);
+});
+
+withMock('an entity without state still lists its runs', async (mock) => {
+  mock.runs.push(run(6, 'succeeded', { id: 'gone', flow: 'bank.Close', ended_ms: START_MS }));
+  mock.faults.runs = problem(503, 'cannot read group 3');
+  await open(mock, 'inspect', '#/entities?type=account&id=gone');
+  await sees(page, '.entity', 'The runs could not be loaded. Cannot read group 3.');
+  mock.faults.runs = undefined;
+  await tick(5);
+  await sees(page, '.entity', 'This entity has no state.');
+  assert.equal(await textOf(page, '.related a'), 'Close');
+  mock.runs.pop();
+  await tick(5);
+  await sees(page, '.entity', 'Not found');
 });

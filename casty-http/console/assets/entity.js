@@ -7,7 +7,8 @@ import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
 import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
 import { entitiesLink, nodeLink, route } from './route.js';
-import { changed, entity, hasRole, stuck } from './store.js';
+import { relatedRuns } from './runs.js';
+import { changed, entity, hasRole, remainingRuns, stuck } from './store.js';
 import { stuckNotices } from './stuck.js';
 import { fields } from './values.js';
 
@@ -38,11 +39,28 @@ export function entityView(report, type, id) {
     ${stuckNotices(incoming, true, report.time_ms)}
     ${
       error?.status === 404
-        ? empty('search', 'Not found', prose(sentence(error.message)))
+        ? withoutState(error, { type, id }, report.time_ms)
         : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)
     }
     ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
+
+/** @param {Error} reason @param {{ type: string, id: string }} name @param {number} time */
+function withoutState(reason, name, time) {
+  const { value, error } = remainingRuns;
+  // An unknown type has no runs, and neither has a cluster that is too old to list them.
+  const problem = error && ![404, 409].includes(error.status) ? failure('The runs could not be loaded.', error) : nothing;
+  if (!value?.runs.length) return [problem, empty('search', 'Not found', prose(sentence(reason.message)))];
+  return [
+    problem,
+    notice('unknown', 'This entity has no state.', 'It was deleted or never stored any. Its runs are listed until they expire.'),
+    recentRuns(value, name, time),
+  ];
+}
+
+/** @param {RunList} list @param {{ type: string, id: string }} name @param {number} time */
+const recentRuns = (list, name, time) =>
+  html`<section class="card stuck related">${head('Runs', 'Running and recent')}${relatedRuns(list, name, time)}</section>`;
 
 /** @param {Read} read */
 function copyValues({ values, fields: all }) {
@@ -67,6 +85,7 @@ function details(report, read) {
     ${stuckNotices(read.stuck, false, report.time_ms)}
     ${stuckNotices(read.stuck_incoming, true, report.time_ms)}
     ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
+    ${read.runs?.length ? recentRuns({ runs: read.runs, has_more: !!read.has_more_runs }, { type, id }, read.read_ms) : nothing}
     <div class="columns">
       <section class="card state">
         ${head(

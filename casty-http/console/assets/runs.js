@@ -4,7 +4,7 @@ import { cancelAll } from './cancel.js';
 import { flowName, runLabel, runState } from './flows.js';
 import { elapsed, plural, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, entityLink, failure, icon, onSubmit, roleTooLow } from './parts.js';
+import { empty, entityLink, failure, firstOf, icon, onSubmit, roleTooLow } from './parts.js';
 import { runLink, runsLink, runsQuery } from './route.js';
 import { hasRole, runs } from './store.js';
 /** @import { Query } from './route.js' */
@@ -93,7 +93,7 @@ function list(now) {
     ${failure('This list is old.', error)}
     ${
       last
-        ? html`<section class="card stuck"><ul class="list">${value.runs.map((run) => row(run, now))}</ul></section>`
+        ? html`<section class="card stuck"><ul class="list">${value.runs.map((run) => row(run, now, fullName(run)))}</ul></section>`
         : empty('search', isFirst ? 'No run matches' : 'No more runs', 'An ended run is listed as long as its flow keeps it.')
     }
     <p class="pages">
@@ -102,10 +102,34 @@ function list(now) {
     </p>`;
 }
 
-/** @param {RunSummary} run @param {number} now */
-function row(run, now) {
-  const { step, ended_ms: ended } = run;
+/** @param {RunSummary} run */
+function fullName(run) {
   const link = runLink(run);
+  return html`
+    <h2>${flowName(run)}</h2>
+    <p><a href=${link} data-key=${link}>${runLabel(run)}</a> of ${entityLink(run.type, run.id, `owner ${link}`)}</p>`;
+}
+
+/**
+ * Shows a few runs inside a card of another screen. `filter` selects the full list.
+ * @param {RunList} list @param {Query} filter @param {number} now
+ */
+export function relatedRuns(list, filter, now) {
+  const [shown, more] = firstOf(list.runs, 5, 'recent runs');
+  /** @param {RunSummary} run */
+  function name(run) {
+    const link = runLink(run);
+    const owner = 'id' in filter ? nothing : html`of ${entityLink(run.type, run.id, `owner ${link}`)}`;
+    return html`<p><a href=${link} data-key=${link} title=${run.run}><b>${unqualified(run.flow)}</b></a> ${owner}</p>`;
+  }
+  return html`
+    <ul class="list">${shown.map((run) => row(run, now, name(run)))}</ul>${more}
+    ${list.has_more ? html`<a class="more" href=${runsLink(filter)} data-key="all runs">Open the full list</a>` : nothing}`;
+}
+
+/** @param {RunSummary} run @param {number} now @param {unknown} name */
+function row(run, now, name) {
+  const { step, ended_ms: ended } = run;
   const notes = [
     run.is_stuck && 'stuck',
     run.state === 'open' && run.is_bound && 'bound',
@@ -115,8 +139,7 @@ function row(run, now) {
   return html`
     <li>
       <div>
-        <h2>${flowName(run)}</h2>
-        <p><a href=${link} data-key=${link}>${runLabel(run)}</a> of ${entityLink(run.type, run.id, `owner ${link}`)}</p>
+        ${name}
         <small>Started ${timestamp(run.began_ms, now)}${ended === null ? '' : `, took ${elapsed(ended - run.began_ms)}`}${
           step === null ? nothing : html`, ${ended === null ? 'at' : 'last step'} <code title=${step}>${unqualified(step)}</code>`
         }</small>

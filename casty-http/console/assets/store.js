@@ -70,6 +70,9 @@ export const outcomes = new Poll({ parse: (text) => JSON.parse(text), done, time
 /** @type {Poll<RunList>} */
 export const runs = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
+/** @type {Poll<RunList>} The runs of an entity without state, which has no report to list them. */
+export const remainingRuns = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
+
 /** @type {Poll<RunDetails>} */
 export const run = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 3000 });
 
@@ -102,6 +105,7 @@ export function changed(change) {
   top.watch(showsEntities && type === null ? 'top' : null);
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
+  remainingRuns.watch(entity.error?.status === 404 ? `runs${query({ type, id, newest_first: 'true', limit: '30' })}` : null);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
   outcomes.watch(screen === 'flows' && hasRole('inspect') ? 'outcomes' : null);
   runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...runsRequest(), limit: '50' })}` : null);
