@@ -325,6 +325,26 @@ interface RunDetails extends RunName {
   /** Names the undo that fails, or the `then` function if no undo is under way. */
   skip: number | null;
   parent: RunName | null;
+  /** Runs from earlier releases did not record this. */
+  started_by: {
+    kind: 'request' | 'post' | 'reminder' | 'timer' | 'run';
+    /** The message whose handler started the run, unless that is the flow's own message. */
+    handler: string | null;
+    reminder: string | null;
+    run: RunName | null;
+  } | null;
+  /** The name that `Auth` established. */
+  caller: string | null;
+  traceparent: string | null;
+  /** Whether the run's own flow is paused. */
+  is_paused: boolean;
+  input?: unknown;
+  /** Why the input is not shown. */
+  input_error?: string;
+  /** What the flow returned: `{"Ok":…}`, `{"Err":…}`, or `null` for `()`. */
+  result?: unknown;
+  /** Why the result is not shown. */
+  result_error?: string;
   /** How often `again` has dropped its steps. */
   round: number;
   steps: StepDetails[];
@@ -352,6 +372,10 @@ interface StepDetails {
     error: string | null;
   } | null;
   items: ItemCounts | null;
+  /** Whether an `until` reached its deadline. Its state is still `ended`. */
+  has_timed_out: boolean;
+  /** Whether the step or its undo waits for a paused target. */
+  is_paused: boolean;
 }
 
 interface ItemCounts {
@@ -362,6 +386,8 @@ interface ItemCounts {
   left: number;
   /** The items that are left, and the first open ones. */
   named: { target_type: string; target_id: string; state: 'open' | 'left' | 'in doubt' }[];
+  /** Up to 10 finished items, the refused ones first. */
+  finished?: { target_type: string; target_id: string; state: 'ended' | 'refused' }[];
 }
 
 interface CancelledRuns {

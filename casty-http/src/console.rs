@@ -44,6 +44,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("runs.js", SCRIPT),
     asset!("shell.js", SCRIPT),
     asset!("store.js", SCRIPT),
+    asset!("story.js", SCRIPT),
     asset!("stuck.js", SCRIPT),
     asset!("top.js", SCRIPT),
     asset!("values.js", SCRIPT),

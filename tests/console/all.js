@@ -8,6 +8,7 @@ import './charts.test.js';
 import './entities.test.js';
 import './flows.test.js';
 import './runs.test.js';
+import './story.test.js';
 import './stuck.test.js';
 import './layout.test.js';
 import './shop.test.js';

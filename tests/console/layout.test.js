@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { fanOut, manyStuck, mirror, report, runId, runs, withFailingCalls } from './reports.js';
+import { expired, fanOut, manyStuck, mirror, report, runId, runs, summary, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -48,6 +48,7 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await sees(page, 'main', 'Most overloaded');
   await check();
 
+  mock.entity = { runs: mock.runs.map(summary), has_more_runs: true };
   await page.goto(`${mock.url}#/entities?type=account&id=acme-042`);
   await sees(page, 'main', '"balance"', 'acme-000');
   await check();
@@ -58,6 +59,13 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
 
   await page.goto(`${mock.url}#/runs`);
   await sees(page, 'main', '2 steps not undone');
+  await check();
+
+  mock.runs.push(expired());
+  mock.runs[1].parent = expired();
+  await page.goto(`${mock.url}#/run?type=account&id=acme-042&run=${runId(6)}`);
+  await page.getByRole('button', { name: 'Search' }).click();
+  await sees(page, 'main', 'timed out', 'Travel of account');
   await check();
 
   await page.goto(`${mock.url}#/run?type=account&id=acme-042&run=${runId(4)}`);
@@ -87,12 +95,16 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   mock.runs[4].cancel = { cause: 'refused', reason: 'bank', is_forced: false, waits: false };
   mock.runs[4].stuck = 'bank';
   Object.assign(mock.runs[4], { parent: { type: 'account', id: 'acme-042', run: runId(1) }, steps: [...mock.runs[4].steps, fanOut(5)] });
-  mock.runs = spoil(mock.runs);
+  mock.runs[0].parent = { type: 'account', id: 'acme-042', run: runId(4) };
+  mock.runs[4].input_error = 'bank';
+  mock.runs = spoil([...mock.runs, expired()]);
+  mock.runs[6].result = { Err: markup };
   mock.outcomes = spoil(mock.outcomes);
   mock.top = spoil(mock.top);
   mock.ids = spoil(mock.ids);
   mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };
   mock.entity = spoil({ actor: 'bank', node: 'node-1', flows: runs(), reminders: [{ name: 'release-hold', due_ms: 0, repeats: true }] });
+  mock.entity.runs = mock.runs.map(summary);
 
   /** @param {string[]} selectors */
   async function showsText(...selectors) {
@@ -112,7 +124,7 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await page.locator('.who a').first().click();
   await showsText('h1', '.facts', '.program');
   await page.goto(`${mock.url}#/entities?${new URLSearchParams({ type: text, id: `${text}-042` })}`);
-  await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list');
+  await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list', '.related');
   await page.goto(`${mock.url}#/entities`);
   await showsText('.types', '.top .list');
   await page.goto(`${mock.url}#/flows`);
@@ -126,7 +138,9 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await page.getByRole('button', { name: 'Cancel by force…' }).click();
   await showsText('h1', '.facts', '.list code', 'dialog p', 'dialog li');
   await openRun(mock.runs[4]);
-  await showsText('.notice.degraded', '.notice.unknown', '.cause');
+  await showsText('.notice.degraded', '.notice.unknown', '.cause', '.input', '.related');
+  await openRun(mock.runs[6]);
+  await showsText('.outcome .string', '.account', '.input .key', '.facts code', 'dd > bdi');
   await page.goto(`${mock.url}#/stuck`);
   await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
   await showsText('.stuck h2', '.cause', '.stuck .content', 'dialog h2', 'dialog .content');

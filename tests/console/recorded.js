@@ -25,11 +25,12 @@ const TYPES = {
   top: 'Top',
 };
 
-// A node of this release also sends the fields that are optional for earlier ones. Only users' values may be missing.
+// A node of this release also sends the fields that are optional for earlier ones. Only users' values may be missing,
+// and the reasons why they are.
 let source = `type Current<T> = T extends (infer Item)[]
   ? readonly Current<Item>[]
   : T extends object
-    ? { [Key in keyof T as unknown extends T[Key] ? never : Key]-?: Current<T[Key]> }
+    ? { [Key in keyof T as unknown extends T[Key] ? never : Exclude<Key, 'input_error' | 'result_error'>]-?: Current<T[Key]> }
     : T;
 `;
 

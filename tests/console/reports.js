@@ -216,7 +216,7 @@ export const runId = (number) => `019bc1f4a2c07d3e5b86${number.toString(16).padS
 export const step = (number, kind, name, rest) => ({
   number, kind, name, target_type: kind === 'call' ? 'payout' : null, target_id: kind === 'call' ? 'po-1187' : null, state: 'ended',
   began_ms: START_MS - 300_000 + number * 10_000, ended_ms: START_MS - 298_000 + number * 10_000, deadline_ms: null,
-  failures: 0, error: null, undo: null, items: null, ...rest,
+  failures: 0, error: null, undo: null, items: null, has_timed_out: false, is_paused: false, ...rest,
 });
 
 /** @param {NonNullable<StepDetails['undo']>['state']} state */
@@ -225,7 +225,16 @@ const undo = (state, rest = {}) => ({ undo: { state, ended_ms: null, failures: 0
 /** @param {number} number @param {RunState} state @param {Partial<RunDetails>} [rest] @returns {RunDetails} */
 export const run = (number, state, rest) => ({
   type: 'account', id: 'acme-042', run: runId(number), flow: 'bank.Travel', version: 1, state, began_ms: START_MS - 300_000, ended_ms: null,
-  deadline_ms: null, cancel: null, bound_by: null, stuck: null, skip: null, parent: null, round: 0, steps: [], read_ms: START_MS, ...rest,
+  deadline_ms: null, cancel: null, bound_by: null, stuck: null, skip: null, parent: null, round: 0, steps: [], read_ms: START_MS,
+  started_by: null, caller: null, traceparent: null, is_paused: false, ...rest,
+});
+
+/** Returns a run that failed after its wait timed out. */
+export const expired = () => run(6, 'failed', {
+  ended_ms: START_MS - 277_966, input: { account: 'acme-007', cents: 12_900 }, result: { Err: 'no approval' },
+  started_by: { kind: 'reminder', handler: 'bank.Renew', reminder: 'release-hold', run: null },
+  caller: 'bank-app', traceparent: '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01',
+  steps: [step(1, 'call', 'bank.Book', { ended_ms: START_MS - 289_988 }), step(2, 'until', 'approval', { has_timed_out: true })],
 });
 
 /** @returns {OutcomeCount[]} */

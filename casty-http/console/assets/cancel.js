@@ -22,6 +22,10 @@ const named = (of) => html`${unqualified(of.flow)} ${runLabel(of)} of ${of.type}
 /** @param {StepDetails} step */
 const effect = (step) => html`${numberedStep(step)} ${step.target_type && html`${step.target_type}/<bdi>${step.target_id}</bdi>`}`;
 
+/** @param {RunDetails} read */
+const pauseHint = (read) =>
+  read.steps.some((step) => step.is_paused) ? html`<p><b>The target is paused.</b> Try resuming it before you skip.</p>` : nothing;
+
 /** A button that opens a dialog. @param {string} yes @param {unknown} title @param {() => unknown} text @param {() => unknown} act */
 const button = (yes, title, text, act) =>
   html`<button class="button" data-key=${yes} @click=${() => ask({ opener: yes, title, text, no: 'Go back', yes, act })}>${yes}…</button>`;
@@ -81,6 +85,7 @@ function skipButton(read) {
   const step = read.steps.find(({ undo }) => undo?.state === 'under way');
   const text = () => html`
     <p>${named(read)}</p>
+    ${pauseHint(read)}
     ${step && affected('The effect that stays', [effect(step)])}
     <p>${
       step
@@ -99,6 +104,7 @@ function skipAnswerButton(read) {
   }
   const text = () => html`
     <p>${named(read)}</p>
+    ${pauseHint(read)}
     ${affected('The effect that may stay', read.steps.slice(-1).map(effect))}
     <p>What has no answer may have taken effect, and is not undone. The run goes on with the undos of earlier steps. ${FINAL}</p>`;
   return button('Skip answer', 'Stop waiting for this answer?', text, () => skip(read, 'the answer'));

@@ -6,6 +6,9 @@ import { empty, entityLink, failure, firstOf, head, notice, roleTooLow } from '.
 import { runLink, runsLink } from './route.js';
 import { flows, hasRole, outcomes } from './store.js';
 
+/** A wait for `Duration::MAX` has a deadline too, which is further away than this. */
+const FOREVER_MS = 25 * 365 * 86_400_000;
+
 /** @type {Record<string, string>} */
 const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps', queued: 'Queued', undoing: 'Undoing' };
 
@@ -18,6 +21,13 @@ const step = (kind, name) =>
 
 /** @param {StepDetails} of */
 export const numberedStep = (of) => html`<b>${of.number}.</b> ${step(of.kind, of.name)}`;
+
+/** Names a step inside a sentence. @param {StepDetails} of */
+export const stepInText = (of) => html`step ${of.number} (${step(of.kind, of.name)})`;
+
+/** Returns the time until a deadline, or `null` if it has passed or never comes. @param {number | null} deadline @param {number} now */
+export const timeLeft = (deadline, now) =>
+  deadline !== null && deadline > now && deadline - now < FOREVER_MS ? duration(deadline - now) : null;
 
 /** Whether a run is one of a `#[message(flow)]`, which has the name of its reminder instead of an id. @param {string} run */
 export const isOlderForm = (run) => !/^[0-9a-f]{32}$/.test(run);
@@ -127,7 +137,7 @@ export function runs({ type, id, flows: all, read_ms: now }) {
   const [shown, more] = firstOf(all, 3, 'flows');
   /** @param {Step} of */
   const state = ({ state: word, since_ms: since, deadline_ms: deadline }) =>
-    since === null ? word : deadline !== null && deadline > now ? `${duration(deadline - now)} left` : `open for ${duration(now - since)}`;
+    since === null ? word : timeLeft(deadline, now) ? `${timeLeft(deadline, now)} left` : `open for ${duration(now - since)}`;
   return html`${shown.map(
     (run) => html`
     <section class="card">

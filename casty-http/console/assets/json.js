@@ -49,3 +49,11 @@ export function stuckList(answer) {
   }
   return list;
 }
+
+/** @typedef {RunDetails & { input?: Json, result?: Json }} RunWithValues */
+
+/** Parses a run, and keeps the source text of its input and result. @param {string} answer @returns {RunWithValues} */
+export function runWithValues(answer) {
+  const { entries } = parse(answer);
+  return { ...JSON.parse(answer), input: entries?.get('"input"'), result: entries?.get('"result"') };
+}

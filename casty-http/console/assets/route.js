@@ -24,6 +24,9 @@ export const runsLink = (entries) => `#/runs${query(entries)}`;
 /** @param {RunName} name */
 export const runLink = ({ type, id, run }) => `#/run${query({ type, id, run })}`;
 
+/** Returns the filter for the runs that a run started. @param {RunName} parent */
+export const childrenOf = ({ type, id, run }) => ({ parent_type: type, parent_id: id, parent_run: run });
+
 /** The filters that the node only supports for a list that is sorted newest first. */
 const NEWEST_FIRST_FILTERS = ['run', 'since_ms', 'until_ms', 'parent_type', 'parent_id', 'parent_run'];
 

@@ -1,12 +1,14 @@
 // One run of a flow: its state, its cancel, and its steps with their undos.
 
 import { runActions } from './cancel.js';
-import { isOlderForm, numberedStep, runLabel, runState } from './flows.js';
-import { clock, duration, number, plural, sentence, unqualified } from './format.js';
+import { isOlderForm, numberedStep, runLabel, runState, timeLeft } from './flows.js';
+import { clock, duration, elapsed, number, plural, sentence, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, entityLink, fact, failure, firstOf, head, icon, notice, prose, roleTooLow } from './parts.js';
-import { runLink, runsLink } from './route.js';
+import { empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, roleTooLow } from './parts.js';
+import { runsLink } from './route.js';
 import { hasRole, run } from './store.js';
+import { startedBy, startedRuns, story } from './story.js';
+/** @import { RunWithValues } from './json.js' */
 
 const CAUSES = {
   program: 'The program has requested a cancel.',
@@ -27,7 +29,8 @@ const UNDOS = {
   lacking: 'Not undone: it has no undo',
 };
 
-export function runView() {
+/** @param {Cluster} report */
+export function runView(report) {
   const { value, error } = run;
   const title = value ? html`<span>Run of</span> ${unqualified(value.flow)}` : 'Run';
   return html`
@@ -39,32 +42,55 @@ export function runView() {
         ? empty('search', 'Not found', prose(sentence(error.message)))
         : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)
     }
-    ${value ? details(value) : error || !hasRole('inspect') ? nothing : html`<p class="hint">Loading…</p>`}`;
+    ${value ? details(value, report) : error || !hasRole('inspect') ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
 
-/** @param {RunDetails} read */
-function details(read) {
+/** @param {RunWithValues} read @param {Cluster} report */
+function details(read, report) {
   const { read_ms: now, ended_ms: ended, deadline_ms: deadline } = read;
   // A long run shows its last steps.
   const [shown, more] = firstOf(read.steps.toReversed(), 50, 'steps');
   return html`
     <dl class="facts">
-      ${fact('State', runState(read.state))}
+      ${fact('State', read.is_paused && ended === null ? html`<span class="pill degraded">${read.state}, paused</span>` : runState(read.state))}
       ${fact('Entity', entityLink(read.type, read.id))}
-      ${fact('Run', runLabel(read))}
-      ${fact('Version', read.version, read.round ? `round ${number(read.round + 1)}` : '')}
-      ${read.parent && fact('Parent', html`<a href=${runLink(read.parent)} data-key="parent">${read.parent.type}/<bdi>${read.parent.id}</bdi></a>`)}
-      ${fact('Began', clock(read.began_ms, now))}
-      ${ended === null ? nothing : fact('Ended', clock(ended, now), `after ${duration(ended - read.began_ms)}`)}
+      ${startedBy(read)}
+      ${read.caller && fact('Caller', html`<bdi>${read.caller}</bdi>`)}
+      ${fact('Started', timestamp(read.began_ms, now))}
+      ${ended === null ? nothing : fact('Finished', timestamp(ended, now), `after ${elapsed(ended - read.began_ms)}`)}
       ${ended === null && deadline !== null ? fact('Deadline', deadline > now ? `in ${duration(deadline - now)}` : 'passed') : nothing}
       ${read.state === 'open' && read.bound_by !== null ? fact('Bound by', `step ${read.bound_by}`, 'which has no undo') : nothing}
     </dl>
     ${read.stuck === null ? nothing : notice('degraded', 'This run is stuck.', sentence(read.stuck))}
     ${cancelNotice(read)}
+    ${targetPauses(read, report)}
+    ${story(read)}
     <section class="card stuck">
       ${head('Steps', shown.length ? `Read at ${clock(now)}` : 'None')}
       <ol class="list">${shown.toReversed().map((step) => row(step, read))}</ol>${more}
-    </section>`;
+    </section>
+    ${startedRuns(read)}
+    <dl class="facts">
+      ${fact('Run', runLabel(read))}
+      ${read.traceparent && fact('Trace', html`<code title=${read.traceparent}>${read.traceparent.split('-')[1]}</code>`)}
+      ${fact('Version', read.version, read.round ? `round ${number(read.round + 1)}` : '')}
+    </dl>`;
+}
+
+/** Says how to resume the paused targets. @param {RunDetails} read @param {Cluster} report */
+function targetPauses(read, report) {
+  const paused = read.steps.filter((step) => step.is_paused);
+  const targets = paused.flatMap((step) => [step, ...(step.items?.named ?? [])]);
+  const types = new Set(targets.flatMap((target) => target.target_type ?? []));
+  // The frame already shows the pauses of the run's own type.
+  types.delete(read.type);
+  return [...types].map((type) => pauses(report, type));
+}
+
+/** @param {StepDetails} step */
+function stepState(step) {
+  if (step.has_timed_out) return 'timed out';
+  return step.is_paused ? 'target paused' : step.state;
 }
 
 /** @param {RunDetails} read */
@@ -85,14 +111,15 @@ function cancelNotice(read) {
 }
 
 /** Draws when a step was open and when it was undone, between the first step that is known and the end. @param {StepDetails} step @param {RunDetails} read */
-function bar({ began_ms: began, ended_ms: ended, state, undo }, read) {
+function bar(step, read) {
+  const { began_ms: began, ended_ms: ended, undo } = step;
   const first = read.steps[0].began_ms;
   if (began === null || first === null) return nothing;
   const last = read.ended_ms ?? read.read_ms;
   const place = (/** @type {number} */ time) => Math.min(100, Math.max(0, (100 * (time - first)) / (last - first) || 0));
   const part = (/** @type {string} */ tone, /** @type {number} */ from, /** @type {number} */ to) =>
     html`<i class=${tone} .style=${`left:min(${place(from)}%, 100% - 6px);right:${100 - place(to)}%`}></i>`;
-  return html`<span class="meter time" aria-hidden="true">${part(BARS[state] ?? 'degraded', began, ended ?? last)}${
+  return html`<span class="meter time" aria-hidden="true">${part(BARS[stepState(step)] ?? 'degraded', began, ended ?? last)}${
     undo?.ended_ms ? part('degraded', undo.ended_ms, undo.ended_ms) : nothing
   }</span>`;
 }
@@ -101,10 +128,10 @@ function bar({ began_ms: began, ended_ms: ended, state, undo }, read) {
 function items({ items: counts, kind, number: place }) {
   if (!counts) return nothing;
   const kinds = /** @type {const} */ (['succeeded', 'refused', 'open', 'left']).filter((name) => counts[name]);
-  const [shown, more] = firstOf(counts.named, 10, `items of step ${place}`);
-  /** @param {ItemCounts['named'][0]} item @param {number} i */
+  const [shown, more] = firstOf([...counts.named, ...(counts.finished ?? [])], 10, `items of step ${place}`);
+  /** @param {typeof shown[0]} item @param {number} i */
   const line = ({ target_type: type, target_id: id, state }, i) =>
-    html`<small class=${state === 'open' ? '' : 'error'}>${state}: ${
+    html`<small class=${state === 'open' || state === 'ended' ? '' : 'error'}>${state}: ${
       kind === 'calls'
         ? entityLink(type, id, `item ${place} ${i}`)
         : html`<a href=${runsLink({ type, id })} data-key="item ${place} ${i}">the runs of ${type}/<bdi>${id}</bdi></a>`
@@ -117,9 +144,10 @@ function row(step, read) {
   const now = read.read_ms;
   const { undo, began_ms: began, ended_ms: ended, deadline_ms: deadline } = step;
   const isLeft = undo?.state === 'skipped' || undo?.state === 'lacking';
+  const remaining = timeLeft(deadline, now);
   const times = [
-    began !== null && (ended === null ? `since ${clock(began, now)}` : `${clock(began, now)}, took ${duration(ended - began)}`),
-    deadline !== null && deadline > now && `${step.kind === 'attempt' ? 'next try' : 'ends'} in ${duration(deadline - now)}`,
+    began !== null && (ended === null ? `since ${clock(began, now)}` : `${clock(began, now)}, took ${elapsed(ended - began)}`),
+    remaining && `${step.kind === 'attempt' ? 'next try' : 'ends'} in ${remaining}`,
   ];
   return html`
     <li>
@@ -131,7 +159,7 @@ function row(step, read) {
         ${undo && html`<small class=${isLeft ? 'error' : ''}>${UNDOS[undo.state]}${undo.ended_ms === null ? '' : ` at ${clock(undo.ended_ms, now)}`}.</small>`}
         ${undo && failures(undo)}
       </div>
-      <p class="age"><b>${step.state}</b><br><small>${times.filter(Boolean).join(', ')}</small></p>
+      <p class="age"><b class=${step.has_timed_out || step.is_paused ? 'degraded' : ''}>${stepState(step)}</b><br><small>${times.filter(Boolean).join(', ')}</small></p>
     </li>`;
 }
 

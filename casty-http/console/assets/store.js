@@ -2,15 +2,16 @@
 
 import { token } from './admin.js';
 import { wantedAfter, withReport, withSamples } from './history.js';
-import { shownFields, stuckList } from './json.js';
+import { runWithValues, shownFields, stuckList } from './json.js';
 import { Poll } from './poll.js';
-import { query, route, runsRequest } from './route.js';
+import { childrenOf, query, route, runsRequest } from './route.js';
 /** @import { Problem } from './admin.js' */
 /** @import { Question } from './dialog.js' */
-/** @import { Json } from './json.js' */
+/** @import { Json, RunWithValues } from './json.js' */
 
 const OLD_AFTER_MS = 3000;
 const TOAST_MS = 6000;
+const CHILDREN_EVERY_MS = 15_000;
 
 const initial = () => ({
   /** @type {Cluster[]} The reports of the last minute. */ recent: [],
@@ -73,8 +74,14 @@ export const runs = new Poll({ parse: (text) => JSON.parse(text), done, timeoutM
 /** @type {Poll<RunList>} The runs of an entity without state, which has no report to list them. */
 export const remainingRuns = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
 
-/** @type {Poll<RunDetails>} */
-export const run = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 3000 });
+/** @type {Poll<RunWithValues>} */
+export const run = new Poll({ parse: runWithValues, done, everyMs: 3000 });
+
+/** @type {Poll<RunList>} The runs that the displayed run started. */
+export const children = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+
+/** @type {RunDetails | null} The displayed run as it was when its children were last requested. */
+let listedParent = null;
 
 /** @type {Poll<StuckList>} */
 export const stuck = new Poll({ parse: stuckList, done, everyMs: 5000 });
@@ -110,11 +117,43 @@ export function changed(change) {
   outcomes.watch(screen === 'flows' && hasRole('inspect') ? 'outcomes' : null);
   runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...runsRequest(), limit: '50' })}` : null);
   run.watch(screen === 'run' && hasRole('inspect') ? `run${query({ type: route().type, id, run: route().run })}` : null);
+  followChildren(run.value);
   // An entity without state has no report, but posts to it can be stuck.
   if (entity.error?.status === 404) stuck.watch('stuck');
   else stuck.watch(screen === 'stuck' && hasRole('inspect') ? `stuck${query({ cause, key })}` : null);
   changes.dispatchEvent(new Event('change'));
 }
+
+/**
+ * Whether to list the runs that a run started. Any handler that it calls could start one, but the search reads all kept runs, so it is
+ * automatic only for child flows.
+ * @param {RunDetails} parent
+ */
+export const listsChildren = (parent) =>
+  !!listedParent || state.opened.has('children') || parent.steps.some(({ kind }) => kind === 'child' || kind === 'children');
+
+/** Loads the children once, and again when their parent has progressed. @param {RunDetails | null} parent */
+function followChildren(parent) {
+  if (!parent || !listsChildren(parent)) {
+    listedParent = null;
+    children.watch(null);
+    return;
+  }
+  listedParent ??= parent;
+  children.watch(`runs${query({ ...childrenOf(parent), limit: '30' })}`);
+
+  // A large fan-out progresses between any two reads, so progress alone would repeat the search too often.
+  const isDue = parent.state !== listedParent.state || parent.read_ms - listedParent.read_ms >= CHILDREN_EVERY_MS;
+  const isLoading = !children.value && !children.error;
+  if (isDue && !isLoading && progress(parent) !== progress(listedParent)) {
+    listedParent = parent;
+    children.refresh();
+  }
+}
+
+/** Returns a text that changes when a run progresses, but not when it retries. @param {RunDetails} of */
+const progress = (of) =>
+  JSON.stringify([of.state, of.round, of.steps.map((step) => [step.number, step.state, step.undo?.state, step.items])]);
 
 /** @param {string} secret */
 export function signIn(secret) {

@@ -25,6 +25,9 @@ export function fields({ fields: all, values, before }) {
   return [line({ depth: 0 }, false, '{'), lines, line({ depth: 0 }, false, '}')];
 }
 
+/** Shows a value that never changes. `path` must be unique on the screen. @param {Json} json @param {string} path */
+export const constant = (json, path) => html`<div class="json">${value(json, json, { path, depth: 0, end: '' })}</div>`;
+
 /** @param {string | number} [key] */
 const label = (key) => (typeof key === 'string' ? html`<span class="key">${key}</span>: ` : nothing);
 
@@ -45,7 +48,7 @@ function inline({ text, entries }) {
 
 /**
  * @param {Json} json @param {Json | undefined} before
- * @param {{ key: string | number, path: string, depth: number, end: string, size?: number | null }} place
+ * @param {{ key?: string | number, path: string, depth: number, end: string, size?: number | null }} place
  * @returns {unknown}
  */
 function value(json, before, place) {
@@ -55,7 +58,7 @@ function value(json, before, place) {
   const fitsLine = entries ? text.length <= INLINE_CHARS_MAX && (depth > 1 || !text.includes(':')) : text.length <= STRING_CHARS_MAX;
   if (fitsLine) return line(place, isChanged, [inline(json), end]);
 
-  const isLarge = !entries || entries.size > UNFOLDED_ENTRIES_MAX || text.length > UNFOLDED_CHARS_MAX;
+  const isLarge = !entries || entries.size > UNFOLDED_ENTRIES_MAX || (depth > 0 && text.length > UNFOLDED_CHARS_MAX);
   const count = isLarge ? (state.opened.get(path) ?? 0) : Infinity;
   const show = (/** @type {number} */ shown) => () => changed({ opened: state.opened.set(path, shown) });
   const amount = entries ? plural(entries.size, text[0] === '[' ? 'item' : 'key') : plural(JSON.parse(text).length, 'character');
