@@ -93,7 +93,53 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     });
   });
 
+  await t.test('a failed order, a waiting one and a refund are explained within three clicks', async () => {
+    /** @param {string} path @param {RegExp} pattern */
+    const answers = (path, pattern) => eventually(async () => assert.match(await (await fetch(api + path)).text(), pattern));
+    /** @param {string} order @param {string} flow */
+    async function openRun(order, flow) {
+      await page.locator('#open').fill(`order/${order}`);
+      await page.keyboard.press('Enter');
+      await sees(page, 'h1', order);
+      await page.locator('.related').getByRole('link', { name: flow }).click();
+    }
+    for (const [show, secs] of Object.entries({ brief: 1, opera: 3600 })) {
+      await call(`${api}show/${show}/create`, { seats: 10, offer: { cents: 2500, lasts: { secs, nanos: 0 } } });
+    }
+    await call(`${api}customer/ann/register`, { email: 'ann@example.org' });
+    await answers('customer/ann/profile', /"is_active":true/);
+    await call(`${api}customer/ann/top-up`, { cents: 2500 });
+    await answers('customer/ann/profile', /"cents":2500/);
+    await call(`${api}customer/ann/order-seat`, { show: 'brief', seat: 3 });
+    await call(`${api}customer/ann/order-seat`, { show: 'opera', seat: 7 });
+
+    await answers('order/ann%2F0001/status', /Expired/);
+    await openRun('ann/0001', 'Checkout');
+    await sees(page, 'main', 'Error "Expired"', 'step 4 (until pay) timed out', '"seat": 3', 'Started by a post');
+
+    await openRun('ann/0002', 'Checkout');
+    await sees(page, '.story', 'waiting at step 4 (until pay)', 'The wait times out in', '"seat": 7');
+
+    await call(`${api}order/ann%2F0002/pay`, {});
+    await answers('order/ann%2F0002/status', /Paid/);
+    await call(`${api}show/opera/call-off`, {});
+    await openRun('ann/0002', 'Cancel');
+    await sees(page, 'main', 'Result 2500', 'call Credit customer/ann');
+    const refund = new URLSearchParams(page.url()).get('run');
+    await page.getByRole('link', { name: 'a run of show/opera' }).click();
+    await sees(page, 'main', 'Run of CallOff', 'Started by a request', 'Cancel of order/ann/0002');
+
+    await page.keyboard.type(`/${refund}\n`);
+    await sees(page, '.stuck', `${refund} of order/ann/0002`);
+    assert.equal(await page.locator('.stuck li').count(), 1);
+
+    await call(`${api}customer/ann/erase`, {});
+    await page.getByRole('link', { name: 'order/ann/0002' }).click();
+    await sees(page, '.entity', 'This entity has no state.', 'Erase', 'Cancel', 'Checkout');
+  });
+
   await t.test('a killed node shows without a reload', async (t) => {
+    await page.getByRole('link', { name: 'Overview' }).click();
     await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'Nodes that report 3');
     await page.evaluate('window.isSameLoad = true');
     const start = performance.now();
