@@ -5,6 +5,7 @@ use std::{env, fs};
 
 use casty::prelude::BoxError;
 
+use crate::context::Context;
 use crate::load::{Call, Cluster, Load, on_one_thread};
 use crate::{flows, probe};
 
@@ -29,6 +30,7 @@ struct Row {
     calls: usize,
     /// How many times slower the clock runs. With a normal clock, timers would be most of the work under valgrind.
     slowed: i64,
+    context: Option<Context>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,6 +52,7 @@ const WRITE: Row = Row {
     groups: 1,
     calls: 8_000,
     slowed: 50,
+    context: None,
 };
 const ELEMENT: Row = Row {
     name: "instructions of one changed element of 64 KB",
@@ -86,7 +89,7 @@ const LOOK_UP: Row = Row {
     ..WRITE
 };
 
-const ROWS: [Row; 34] = [
+const ROWS: [Row; 40] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -249,6 +252,12 @@ const ROWS: [Row; 34] = [
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
     },
+    Row { name: "instructions of a write, caller", known: None, context: Some(Context::Caller), ..WRITE },
+    Row { name: "instructions of a write, log", known: None, context: Some(Context::Log), ..WRITE },
+    Row { name: "instructions of a write, trace", known: None, context: Some(Context::Trace), ..WRITE },
+    Row { name: "instructions of a write and its post, caller", known: None, context: Some(Context::Caller), ..POST },
+    Row { name: "instructions of a write and its post, log", known: None, context: Some(Context::Log), ..POST },
+    Row { name: "instructions of a write and its post, trace", known: None, context: Some(Context::Trace), ..POST },
 ];
 
 /// Prints the counts of maps and indexes, or all others. Fails if one has grown.
@@ -314,7 +323,11 @@ fn count(number: usize, row: &Row) -> Result<f64, BoxError> {
 
 /// Makes the calls of a row. Prints its count, unless valgrind has it.
 pub fn measure(number: usize) -> Result<(), BoxError> {
-    let Row { unit, load, groups, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
+    let Row { unit, load, groups, calls, slowed, context, .. } = *ROWS.get(number).ok_or("there is no such row")?;
+    if let Some(context) = context {
+        context.install();
+    }
+
     on_one_thread(async move {
         // With the setting, one group splits to give each node a share. Without it, it splits only after ten busy seconds on
         // the slowed clock, which the many entities of a look-up can take.

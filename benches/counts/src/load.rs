@@ -11,6 +11,7 @@ use casty::prelude::*;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::context;
 use crate::data::{self, FOUND, History, Order};
 use crate::flows::{self, Walker};
 
@@ -196,7 +197,7 @@ impl Cluster {
             if let Some(groups) = groups {
                 config = config.groups(groups);
             }
-            nodes.push(Node::start(config).await?);
+            nodes.push(Node::start(context::configure(config)).await?);
         }
         for node in &nodes {
             node.ready().await?;
@@ -279,7 +280,7 @@ impl Cluster {
         let (begun, mut callers) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
         for caller in 0..self.load.callers {
             let (Self { ids, counters, lists, histories, orders, .. }, begun) = (self.clone(), begun.clone());
-            callers.spawn(async move {
+            callers.spawn(context::around(async move {
                 let numbers = std::iter::repeat_with(|| begun.fetch_add(1, Ordering::Relaxed));
                 for (turn, number) in (1..).zip(numbers.take_while(|number| *number < calls)) {
                     // A reminder would replace that of another caller.
@@ -308,7 +309,7 @@ impl Cluster {
                     }
                 }
                 Ok(())
-            });
+            }));
         }
         callers.join_all().await.into_iter().collect::<Result<(), BoxError>>()?;
         if let Some(mirror) = &self.mirror {

@@ -19,6 +19,7 @@
 //! Each measurement has its own process, because the probes see the whole process.
 
 mod archive;
+mod context;
 mod counts;
 mod data;
 mod flows;
