@@ -112,10 +112,15 @@ impl CallContext {
         self.0.as_ref().map_or(0, |parts| parts.since)
     }
 
-    /// Returns the size of its texts.
+    /// Returns the most bytes that it adds to a row.
     pub(crate) fn bytes(&self) -> usize {
+        /// The marks, the lengths and the time.
+        const FRAMING_BYTES: usize = 32;
+        if self.is_empty() {
+            return 0;
+        }
         let trace = self.trace().map_or(0, |trace| trace.traceparent().len() + trace.tracestate().len());
-        trace + self.caller().map_or(0, |name| name.len())
+        FRAMING_BYTES + trace + self.caller().map_or(0, |name| name.len())
     }
 
     /// Runs a future with this as the current context, and in `span`.

@@ -218,7 +218,8 @@ impl Recorder<'_> {
             let events = EmittedEvents::default();
             // A migration may have changed what a run waits for.
             let operations = self.seal(&[], Fate::Stays)? + self.seal_wakes(&events)?;
-            let change = self.next_change_with_data(events, self.limits(operations), Stores::Rewritten)?;
+            let limits = self.limits(operations);
+            let change = self.next_change_with_data(events, limits, Stores::Rewritten)?;
             return Ok(self.next_write(change));
         }
         // Release 0.1.2 could delete an entity and leave its indexed values.
@@ -334,10 +335,10 @@ impl Recorder<'_> {
     }
 
     /// Returns the limits of a record whose reply and operations take these bytes.
-    fn limits(&self, bytes: usize) -> RecordLimits {
+    fn limits(&mut self, bytes: usize) -> RecordLimits {
         RecordLimits {
             overhead: self.id.as_str().len() + bytes,
-            record: EFFECT_BYTES_MAX,
+            record: EFFECT_BYTES_MAX + self.instance.ledger().room_of_contexts(),
             snapshot: SNAPSHOT_BYTES_MAX,
             may_patch: self.host.may_patch(),
         }

@@ -13,7 +13,16 @@ use super::flows::FlowFiring;
 use super::{Caller, CompletingFuture, Guard, Ledger, Opening, RunKey, StoredMessage, Trigger};
 use crate::base::{CallContext, Lineage, Work, may_log};
 
+/// The room that a record has for contexts, beside its own limit. It holds the largest ones for all posts of a handler.
+const CONTEXT_ROOM_MAX: usize = 1 << 20;
+
 impl Ledger {
+    /// Returns the bytes of the sealed record that do not count, because its caller must not decide whether it fits.
+    #[inline]
+    pub(crate) fn room_of_contexts(&self) -> usize {
+        self.draft.as_ref().map_or(0, |draft| draft.own.context_bytes.min(CONTEXT_ROOM_MAX))
+    }
+
     /// Returns the lineage for the handler of a post or a run, if it needs one.
     pub(crate) fn lineage_of(&self, guard: &Guard, opening: &Opening) -> Option<Lineage> {
         let context = match (&opening.trigger, guard) {

@@ -160,6 +160,8 @@ struct Own {
     posts: Vec<StoredPost>,
     claims: Vec<Claim>,
     twins: Twins,
+    /// The size of the contexts in its posts and new runs.
+    context_bytes: usize,
     /// The mutex is never locked. It only makes the context `Sync`.
     completing: Mutex<Option<Completing>>,
     /// Whether the runner has that future, so that the record leaves the guard of the firing open.

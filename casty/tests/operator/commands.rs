@@ -49,7 +49,8 @@ fn entity(text: &str) -> String {
         ("/reminders/0/name", json!(text)),
         ("/stuck/0", stuck(text)),
     ];
-    let entity = without(with(answer("entity"), changes), ["/flows", "/stuck_incoming", "/changes", "/runs", "/has_more_runs"]);
+    let entity =
+        without(with(answer("entity"), changes), ["/flows", "/stuck_incoming", "/changes", "/runs", "/has_more_runs"]);
     entity.to_string().replace("\"HUGE\"", &u128::MAX.to_string())
 }
 

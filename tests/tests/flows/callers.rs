@@ -61,6 +61,14 @@ impl Book {
     }
 
     #[message]
+    fn flood(&mut self, ctx: &mut Ctx<Self>) {
+        let place = "x".repeat(2_900);
+        for number in 0..1_000 {
+            ctx.post(&ctx.entity::<Self>("book", number.to_string()), sign(&place));
+        }
+    }
+
+    #[message]
     fn proceed(&mut self) {
         self.may_continue = true;
     }
@@ -126,6 +134,13 @@ async fn asks_sends_and_posts_keep_the_name_and_reminders_and_shared_reads_have_
         let name = with_caller(&"x".repeat(bytes), async { books.entity("a").who().await }).await.unwrap();
         assert_eq!(name.map(|name| name.len()), seen);
     }
+}
+
+#[tokio::test]
+async fn a_long_name_does_not_decide_whether_the_posts_of_a_handler_fit() {
+    let cluster = TestCluster::start().await;
+    let books = cluster.entities::<Book>("book").await;
+    assert_eq!(with_caller(&"x".repeat(256), async { books.entity("a").flood().await }).await, Ok(()));
 }
 
 #[tokio::test]

@@ -201,6 +201,7 @@ impl Ledger {
         for post in &posts {
             let content = pack_with(post, chain.as_ref());
             claims.push(Claim::of(post, chain, content.len()));
+            self.draft().own.context_bytes += post.message.context.bytes();
             self.push(Operation::put(Space::Posts, "", post.since, content));
         }
         if !self.rows()?.has_room(&claims, maker) {

@@ -92,6 +92,7 @@ impl Ledger {
         let origin = Origin::of_next_run(self, flow);
         let course = Course { key, has_then, keep, deadline, parent, starter, origin, ..Course::default() };
         run.form = Form::Run(Box::new(course));
+        self.draft().own.context_bytes += run.context().bytes();
         if queue.queued == 0 && queue.has_turn(self.turns_of(flow.family)) {
             queue.passed = key;
             self.open_run(&mut queue, run, true, now);
