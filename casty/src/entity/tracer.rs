@@ -164,7 +164,7 @@ impl Tracer {
         let propagator = &self.0.propagator;
         let context = lineage.context();
         if let Some(request) = lineage.span() {
-            let span = info_span!(target: "casty::request", parent: request, "handler", run = Empty);
+            let span = info_span!(target: "casty::request", parent: request, "handler", message_type = %work.message, run = Empty);
             let context = context.traced(propagator.context_of(&span), now);
             return (span, context);
         }

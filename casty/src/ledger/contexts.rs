@@ -36,7 +36,7 @@ impl Ledger {
 
         let message = self.handlers.name_in_logs(opening.tag);
         let called_by = |kind, caller: &Caller| Work {
-            run: Some(RunKey::shown(caller.step.row().as_bytes())),
+            run: caller.step.key().map(|key| key.to_string()),
             ..Work::new(kind, message)
         };
         let work = match &opening.trigger {
@@ -77,7 +77,8 @@ impl Ledger {
 
     fn work_of(&self, firing: &FlowFiring, kind: &'static str) -> Work {
         let message = firing.flow.map_or("", |flow| self.handlers.name_in_logs(flow.tag));
-        Work { run: Some(RunKey::shown(firing.name.as_bytes())), ..Work::new(kind, message) }
+        // The run of a `#[message(flow)]` has the name of its reminder, which can be personal data.
+        Work { run: RunKey::of_name(firing.name.as_bytes()).map(|key| key.to_string()), ..Work::new(kind, message) }
     }
 }
 

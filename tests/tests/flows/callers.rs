@@ -195,6 +195,8 @@ async fn an_erasure_waits_for_the_work_that_has_the_name() {
         [(RemainsKind::OpenRun, "guide".into()), (RemainsKind::EndedRun, "guests".into())]
     );
     assert_eq!(remains("an").await, []);
+    with_caller("42", async { books.entity("other").visit().await }).await.unwrap();
+    assert_eq!(remains("42").await, []);
 
     finish_tour(&books, Some("ann")).await;
     cluster.advance(31 * 24 * HOUR).await;

@@ -115,7 +115,12 @@ impl Subject {
 
     /// Returns whether stored work has a caller whose name is the id of the entity.
     fn is_caller_in(&self, content: &[u8]) -> bool {
-        behind(CALLER_MARK.as_bytes(), content).any(|rest| Cursor(rest).bytes() == Some(self.id.as_str().as_bytes()))
+        let id = self.id.as_str().as_bytes();
+        if id.iter().all(u8::is_ascii_digit) {
+            // Types number their entities independently, so the user 42 would keep the order 42 from being erased.
+            return false;
+        }
+        behind(CALLER_MARK.as_bytes(), content).any(|rest| Cursor(rest).bytes() == Some(id))
     }
 }
 
