@@ -47,6 +47,14 @@ impl Trip {
         Err(())
     }
 
+    /// No handler of this entity runs after the deadline.
+    #[flow(deadline = "30m")]
+    async fn lapse(flow: &mut Run<'_, Self>) {
+        let holds: Vec<_> = ["a", "b", "c"].map(|id| (flow.entity::<Self>("trip", id), Hold)).into();
+        flow.calls("holds", 1, holds).undo(Release).await;
+        flow.sleep("wait", When::after(Duration::MAX)).await;
+    }
+
     #[flow]
     async fn insure(flow: &mut Run<'_, Self>) {
         _ = flow.attempt("insure", Retry::forever(), |_| provider(1)).await;
@@ -82,7 +90,7 @@ async fn expect(trace: u128, names: &[&str]) {
     }
 }
 
-fn spans_of(run: RunId<Book>) -> Vec<SpanData> {
+fn spans_of<M>(run: RunId<M>) -> Vec<SpanData> {
     let has_run = |span: &&SpanData| span.attributes.iter().any(|it| it.value.as_str() == run.to_string());
     SPANS.borrow().iter().filter(has_run).cloned().collect()
 }
@@ -134,4 +142,17 @@ async fn the_steps_after_a_long_wait_share_one_linked_trace() {
     let links: Vec<_> =
         later.iter().flat_map(|span| span.links.iter()).map(|link| link.span_context.trace_id()).collect();
     assert_eq!(links, [500.into()]);
+}
+
+#[tokio::test]
+async fn the_undos_after_a_deadline_share_one_trace() {
+    SUBSCRIBER.call_once(install_subscriber);
+    let cluster = TestCluster::start().configure(|config| config.propagator(OpenTelemetry)).await;
+    let trips = cluster.entities::<Trip>("trip").await;
+    let run = async { trips.entity("late").lapse().await }.instrument(tracing::info_span!("request")).await.unwrap();
+    cluster.advance(Duration::from_secs(3_600)).await;
+
+    let undos = spans_of(run).into_iter().filter(|span| span.name.starts_with("undo"));
+    let traces: Vec<_> = undos.map(|span| span.span_context.trace_id()).collect();
+    assert_eq!(traces, [traces[0]; 3]);
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Once};
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -13,7 +14,10 @@ use super::TraceContext;
 /// The longest name of a caller, in bytes.
 const CALLER_NAME_BYTES_MAX: usize = 256;
 
-/// Precedes a stored name as a type precedes an id, so that an erasure finds both in the same way.
+/// Stored work starts a new trace, with a link, when its trace is this old. Tracing systems close a trace after minutes.
+const LINK_AFTER: Duration = Duration::from_secs(300);
+
+/// Precedes a stored name, so that an erasure finds it without decoding its row.
 pub(crate) const CALLER_MARK: &str = "\0by";
 
 tokio::task_local! {
@@ -110,6 +114,11 @@ impl CallContext {
 
     pub(crate) fn since(&self) -> u64 {
         self.0.as_ref().map_or(0, |parts| parts.since)
+    }
+
+    /// Returns whether further work should link to the trace instead of continuing it.
+    pub(crate) fn has_old_trace(&self, now: u64) -> bool {
+        self.trace().is_some() && Duration::from_millis(now.abs_diff(self.since())) >= LINK_AFTER
     }
 
     /// Returns the most bytes that it adds to a row.

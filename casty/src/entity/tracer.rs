@@ -12,7 +12,6 @@
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
 
 use parking_lot::RwLock;
 use tracing::field::Empty;
@@ -24,9 +23,6 @@ use crate::actor::registration::Registry;
 use crate::base::{CallContext, Callers, EntityId, Lineage, StableMap, TraceContext, Work, label};
 use crate::codec::tag;
 use crate::ledger::{KEYED, KeyGuard};
-
-/// Stored work starts a new trace, with a link, when its trace is this old. Tracing systems close a trace after minutes.
-const LINK_AFTER: Duration = Duration::from_secs(300);
 
 /// Connects the spans of [`tracing`] with a distributed tracing system, such as OpenTelemetry.
 ///
@@ -186,11 +182,11 @@ impl Tracer {
             otel.status_description = Empty,
         );
         let mut since = context.since();
-        if Duration::from_millis(now.abs_diff(since)) < LINK_AFTER {
-            propagator.set_parent(&span, cause);
-        } else {
+        if context.has_old_trace(now) {
             propagator.add_link(&span, cause);
             since = now;
+        } else {
+            propagator.set_parent(&span, cause);
         }
 
         // A filter may have turned the span off.

@@ -10,8 +10,9 @@ use futures_util::FutureExt;
 use tracing::Span;
 
 use super::flows::FlowFiring;
-use super::{Caller, CompletingFuture, Guard, Ledger, Opening, RunKey, StoredMessage, Trigger};
+use super::{Caller, CompletingFuture, Guard, Ledger, Opening, RunKey, RunRow, StoredMessage, Trigger, millis};
 use crate::base::{CallContext, Lineage, Work, may_log};
+use crate::codec::tag_of_version;
 
 /// The room that a record has for contexts, beside its own limit. It holds the largest ones for all posts of a handler.
 const CONTEXT_ROOM_MAX: usize = 1 << 20;
@@ -73,6 +74,20 @@ impl Ledger {
             }
         });
         context.around(span, call.boxed())
+    }
+
+    /// Starts the next trace of a run in a record without a handler. Each of its posts would otherwise start its own.
+    pub(super) fn renew_trace(&self, run: &mut RunRow, now: SystemTime) {
+        let context = run.context();
+        if !context.has_old_trace(millis(now)) {
+            return;
+        }
+
+        let (flow, version) = run.flow();
+        let message = self.handlers.name_in_logs(tag_of_version(flow, version));
+        let work = Work { run: run.course().map(|course| course.key.to_string()), ..Work::new("resume", message) };
+        let (_, renewed) = self.group.observe(self.id(), &work, &Lineage::new(None, context, None), &|| now);
+        run.join_trace(renewed);
     }
 
     fn work_of(&self, firing: &FlowFiring, kind: &'static str) -> Work {

@@ -273,7 +273,8 @@ impl Ledger {
     }
 
     /// Makes the next record of the run of a `#[flow]` without a handler.
-    pub(super) fn advance_alone(&mut self, run: Resumed, now: SystemTime) -> Result<(), Refusal> {
+    pub(super) fn advance_alone(&mut self, mut run: Resumed, now: SystemTime) -> Result<(), Refusal> {
+        self.renew_trace(&mut run.row, now);
         self.draft().trigger = Some(Trigger::Flow(Box::new(FlowFiring::new(&run))));
         self.advance(run, now).map(drop)
     }
@@ -417,6 +418,7 @@ impl Ledger {
     pub(super) fn take_answer(&mut self, answer: &StoredMessage, now: SystemTime) -> Result<(), Refusal> {
         let Some((step, mut run)) = self.answered_run(answer, millis(now))? else { return Ok(()) };
         if run.fan().is_some() {
+            self.renew_trace(&mut run, now);
             self.refill(step.row(), &mut run, now)?;
         }
         let now = millis(now);
