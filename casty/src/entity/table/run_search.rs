@@ -83,11 +83,14 @@ impl SharedState {
         let prefix = rows_prefix(space, Some((entity_type, search.filter.entity.as_ref().map(EntityId::as_str))));
         let mut rest = Some(span.and(Span::prefixed(prefix)));
         let mut runs = Vec::new();
+        // The last rows of one entity are usually enough.
+        let mut rows_max = if search.filter.entity.is_some() { search.limit } else { READ_ROWS };
 
         for _ in 0..PAGE_READS {
             let Some(span) = rest else { break };
+            rows_max = rows_max.saturating_mul(2).clamp(1, READ_ROWS);
             let rows;
-            (rows, rest) = self.rows_towards(Direction::Down, space, span, READ_ROWS)?;
+            (rows, rest) = self.rows_towards(Direction::Down, space, span, rows_max)?;
             for (name, row) in &rows {
                 if search.outdated_key(name).is_none()
                     && search.has_origin(space, &row.content)?

@@ -28,6 +28,9 @@ const PLACES_MAX: usize = 1_000;
 /// The most steps that are listed of all runs of an entity. Further runs have only their open step.
 const LISTED_STEPS_MAX: usize = 2_048;
 
+/// The same for the bytes of their transcripts, which are read to list these steps.
+const LISTED_TRANSCRIPT_BYTES_MAX: u64 = 8 << 20;
+
 /// Rows in the order of their keys, and the span of the keys that follow.
 type RowPage = (Vec<(RowName, EntityRow)>, Option<Span>);
 
@@ -196,13 +199,15 @@ impl SharedState {
     pub(crate) fn runs(&self, entity_type: u32, id: &str) -> io::Result<Vec<SeenRun>> {
         let mut runs = Vec::new();
         let mut listed = 0;
+        let mut read_bytes = 0;
         self.visit_keys(&rows_prefix(Space::Reminders, Some((entity_type, Some(id)))), &mut |key| {
             let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
             let Some(row) = self.entity_row(&name)? else { return Ok(true) };
             let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? else { return Ok(true) };
             listed += usize::from(run.steps);
             let mut ended = Vec::new();
-            if listed <= LISTED_STEPS_MAX {
+            if run.steps > 0 && listed <= LISTED_STEPS_MAX && read_bytes < LISTED_TRANSCRIPT_BYTES_MAX {
+                read_bytes += run.bytes;
                 let Some(transcript) = self.transcript(&name, &run)? else { return Ok(true) };
                 ended.extend(
                     Entry::all(&transcript)
