@@ -99,13 +99,24 @@ impl HandOver {
             tracing::info!(allowed = ?patience, "waiting for running attempts of flows before this node stops");
         }
 
-        // The node still votes, so it can win an election meanwhile. A drained region would start no new runs.
-        while !carrier.is_empty() && !self.leads_entities() && Instant::now() < deadline {
-            let _ = timeout_at(deadline.min(Instant::now() + CARRYING_PERIOD), carrier.emptied()).await;
-            self.hand_over_all(&self.core.host().groups()).await;
-        }
+        let mut time_to_drain = patience;
+        let drain = loop {
+            // The node still votes, so it can win an election meanwhile. A drained region would start no new runs.
+            while !carrier.is_empty() && !self.leads_entities() && Instant::now() < deadline {
+                let _ = timeout_at(deadline.min(Instant::now() + CARRYING_PERIOD), carrier.emptied()).await;
+                self.hand_over_all(&self.core.host().groups()).await;
+            }
 
-        let drain = self.drain_regions().await;
+            // A handover can take as long as a drain, so a late one would exceed the grace period too.
+            tokio::select! {
+                biased;
+                drain = self.drain_regions(time_to_drain) => break drain,
+                Ok(()) = timeout_at(began + patience / 2, self.successor_returned()) => {}
+            }
+            self.hand_over_all(&self.core.host().groups()).await;
+            time_to_drain = deadline.duration_since(Instant::now());
+        };
+
         if !carrier.is_empty() {
             // A region that was splitting must not start further attempts while the node waits.
             let mut drain = drain.lock().await;
@@ -116,18 +127,31 @@ impl HandOver {
         drain
     }
 
+    /// Waits until a group that this node leads for lack of a successor has one.
+    async fn successor_returned(&self) {
+        let leads = |group: &Group| group.leadership().borrow().ours.is_some();
+        let has_successor = |group: &Group| self.successor(group, &BTreeSet::new()).is_some();
+        let mut kept = self.core.host().groups();
+        kept.retain(|group| leads(group) && !has_successor(group));
+
+        let mut period = interval(CARRYING_PERIOD);
+        while !kept.iter().any(|group| leads(group) && has_successor(group)) {
+            period.tick().await;
+        }
+    }
+
     fn leads_entities(&self) -> bool {
         let has_region = |group: &Group| self.replicas.regions().get(group.id()).is_some();
         self.core.host().groups().iter().any(|group| has_region(group) && group.leadership().borrow().ours.is_some())
     }
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
-    async fn drain_regions(&self) -> Arc<Mutex<Drain>> {
+    async fn drain_regions(&self, patience: Duration) -> Arc<Mutex<Drain>> {
         let mut shared = self.drain.lock().await;
         if let Some(drain) = shared.upgrade() {
             return drain;
         }
-        let drain = Drain::begin_beside_others(self.replicas.regions().all(), self.replicas.time_to_drain()).await;
+        let drain = Drain::begin_beside_others(self.replicas.regions().all(), patience).await;
         // No other node would handle the sends that are still open.
         drain.open();
         let drain = Arc::new(Mutex::new(drain));
