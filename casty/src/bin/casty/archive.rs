@@ -19,7 +19,8 @@ pub(crate) struct Reading {
     /// Read this timeline, if the archive has several
     #[arg(long, value_name = "ID")]
     pub(crate) timeline: Option<TimelineId>,
-    /// The file with the keys of an encrypted archive [env: CASTY_ARCHIVE_KEYS_FILE, or CASTY_ARCHIVE_KEYS for the keys themselves]
+    /// The key file for an encrypted archive [env: CASTY_ARCHIVE_KEYS_FILE, or CASTY_ARCHIVE_KEYS for the keys
+    /// themselves]
     #[arg(long, value_name = "FILE")]
     keys_file: Option<PathBuf>,
 }

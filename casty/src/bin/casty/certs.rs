@@ -29,7 +29,7 @@ pub(crate) struct Options {
     /// The name of a program that may only call the cluster, and not join it as a node
     #[arg(long = "client", value_name = "NAME")]
     clients: Vec<String>,
-    /// The number of days for which the certificates are valid
+    /// How many days the certificates are valid
     #[arg(long, default_value_t = 365, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=3_650))]
     days: u32,
     /// Overwrite existing files, including the CA

@@ -12,7 +12,7 @@ use crate::output::{self, Exit, Failure, note, print, table};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The file with the settings [env: CASTY_CONFIG]
+    /// The settings file [env: CASTY_CONFIG]
     file: Option<PathBuf>,
     /// Print JSON
     #[arg(long)]

@@ -12,11 +12,11 @@ use crate::output::{note, say, say_json};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The earlier contract
+    /// The old contract
     old: PathBuf,
-    /// The later contract
+    /// The new contract
     new: PathBuf,
-    /// Also exit with 1 if the deploy of a change is one-way, needs two deploys, or adds a variant
+    /// Also exit with 1 if a change cannot be rolled back, needs two deploys, or adds a variant
     #[arg(long)]
     reversible: bool,
     /// Print JSON

@@ -40,7 +40,7 @@ pub(crate) struct Options {
     /// Pause all reminders, posts and flows until `casty resume`, so that you can reconcile them with other systems
     #[arg(long, conflicts_with = "running")]
     paused: bool,
-    /// The address of a node of the running cluster that has kept its data
+    /// The address of a running node that still has its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
     /// Restore an archive (a directory or `s3://BUCKET/FOLDER`) to this time or restore point
@@ -62,22 +62,22 @@ struct Access {
     /// The name of the running cluster
     #[arg(long, value_name = "NAME", default_value = "casty", requires = "running")]
     cluster: String,
-    /// The file with the secret of the nodes. All its bytes count, except for a line break at the end
+    /// The file that contains the cluster secret. Only a trailing newline is ignored
     #[arg(long, visible_alias = "secret-file", value_name = "FILE", requires = "running")]
     secret: Option<PathBuf>,
-    /// The certificate of the CA, if the nodes have certificates
+    /// The CA certificate, if the nodes use certificates
     #[arg(long, visible_alias = "ca-file", value_name = "FILE", requires = "cert")]
     ca: Option<PathBuf>,
-    /// The certificate of a node
+    /// A node certificate
     #[arg(long, visible_alias = "cert-file", value_name = "FILE", requires = "key", requires = "ca")]
     cert: Option<PathBuf>,
-    /// The key of this certificate
+    /// The certificate's private key
     #[arg(long, visible_alias = "key-file", value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
-    /// The name in the certificates of the nodes, if it is not the host in `--running`
+    /// The name in the node certificates, if it differs from the host in `--running`
     #[arg(long, value_name = "NAME", requires = "cert")]
     server_name: Option<String>,
-    /// The nodes use neither a secret nor certificates
+    /// Connect to nodes that use neither a secret nor certificates
     #[arg(long, requires = "running", conflicts_with_all = ["secret", "cert"])]
     insecure: bool,
 }

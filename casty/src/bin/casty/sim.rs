@@ -26,7 +26,7 @@ pub(crate) struct Options {
     /// Run only this seed and print its trace
     #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "from"])]
     seed: Option<u64>,
-    /// With --seed: also print the log lines of this crate
+    /// With --seed: also print casty's log
     #[arg(long, value_name = "CRATE", requires = "seed")]
     log: Option<String>,
     /// Run only this kind of simulation [default: the seed chooses one]
@@ -41,7 +41,7 @@ pub(crate) struct Options {
     /// The number of nodes that hold replicas
     #[arg(long, default_value_t = 3, value_name = "NUMBER")]
     nodes: usize,
-    /// The number of replicas of each group: 1, 3 or 5
+    /// The number of replicas per group: 1, 3 or 5
     #[arg(long, default_value_t = 3, value_name = "NUMBER")]
     replicas: usize,
     /// How long faults occur in each run, in simulated time
@@ -64,25 +64,26 @@ pub(crate) struct Options {
 /// What happens in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Kind {
-    /// Faults of seconds
+    /// Short faults that last a few seconds
     Short,
-    /// The same, and then a cut or an outage of minutes
+    /// Short faults, then a partition or outage that lasts minutes
     Long,
-    /// Faults of seconds, and then links that stay slow while calls have to succeed
+    /// Short faults, then slow links over which calls must still succeed
     Slow,
     /// Only splits, moves, rolling restarts and nodes that leave
     Orderly,
-    /// A backup among faults of seconds, and its restore; nodes have disks
+    /// A backup during short faults, then a restore; nodes have disks
     Restore,
-    /// A rush through a ring of posts: among faults with an even seed, and among orderly events with an odd one
+    /// A burst of posts around a ring, during faults (even seeds) or planned operations (odd seeds)
     Rush,
-    /// A deploy, its undo, and the deploy again, for three times as long: among faults, or for a third of the seeds among orderly events
+    /// A deploy, rollback and redeploy, during faults or (a third of the seeds) planned operations; runs three times as
+    /// long
     Deploy,
-    /// Maps and indexes among faults of seconds: with an odd seed through four deploys, and with every third other one through a restore
+    /// Maps and indexes during short faults; odd seeds add four deploys, and a third of the others add a restore
     Data,
-    /// Flows among faults of seconds: with an odd seed through a deploy and its undo, and with every third other one through a restore
+    /// Flows during short faults; odd seeds add a deploy and rollback, and a third of the others add a restore
     Flows,
-    /// An archive with a faulty store, and the restore of a random point: the mixed workload, maps and indexes, or flows
+    /// An archive with a faulty store, restored to a random point; uses the mixed workload, maps and indexes, or flows
     Archive,
     /// Only a mirror with a faulty sink: three of eleven seeds have deploys, and two have a restore
     Mirror,

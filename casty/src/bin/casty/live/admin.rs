@@ -41,14 +41,15 @@ pub(super) const POLL_EVERY: Duration = Duration::from_millis(500);
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection and output")]
 pub(super) struct Access {
-    /// The admin address of any node, such as http://127.0.0.1:9001. Repeat it, or use commas, and the first node that answers is used
+    /// The admin address of any node, such as http://127.0.0.1:9001. If you give several (repeated or comma-separated),
+    /// the first that responds is used
     /// [env: CASTY_URL]
     #[arg(long, global = true)]
     url: Vec<String>,
-    /// A file with a token [env: CASTY_TOKEN_FILE, or CASTY_TOKEN for the token itself]
+    /// A file that contains the token [env: CASTY_TOKEN_FILE, or CASTY_TOKEN for the token itself]
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// The CA of the node's certificate for HTTPS, instead of the public CAs [env: CASTY_CA_FILE]
+    /// The CA certificate to trust for HTTPS, instead of the public CAs [env: CASTY_CA_FILE]
     #[arg(long, alias = "ca", global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// How long one request may take [default: 15s]

@@ -26,7 +26,7 @@ pub(super) const VERSIONS_STAY: &str = "The bucket of the archive may have versi
 pub(crate) struct Options {
     #[command(subcommand)]
     action: Action,
-    /// How long the node may take
+    /// How long to wait for the result
     #[arg(long, global = true, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
@@ -57,7 +57,7 @@ enum Action {
     },
     /// Create a restore point now
     Point {
-        /// Also write a base, so that the point needs no earlier object
+        /// Also write a base backup, so that the restore point does not depend on earlier objects
         #[arg(long)]
         base: bool,
     },

@@ -24,22 +24,22 @@ pub(crate) struct Options {
     // The id in `casty audit list TYPE ID`.
     #[arg(hide = true, allow_negative_numbers = true)]
     third_word: Option<String>,
-    /// List only the changes of this entity type
+    /// List only changes to this entity type
     #[arg(long = "type", value_name = "TYPE")]
     entity_type: Option<String>,
-    /// List only the changes that have reached an entity with this id, or may have
+    /// List only changes that affected, or may have affected, an entity with this id
     #[arg(long = "id", id = "of_id", value_name = "ID", allow_hyphen_values = true)]
     id: Option<String>,
-    /// List only the changes of this operator
+    /// List only changes made by this operator
     #[arg(long, value_name = "NAME")]
     by: Option<String>,
-    /// List only the changes since this time
+    /// List only changes since this time
     #[arg(long, aliases = ["from", "last"], value_name = "TIME", value_parser = times::past_or_seconds)]
     since: Option<SystemTime>,
-    /// List only the changes before this time, or before the entry with this number
+    /// List only changes before this time or entry number
     #[arg(long, visible_alias = "until", alias = "to", value_name = "TIME|ENTRY", value_parser = Before::parse)]
     before: Option<Before>,
-    /// The largest number of entries to list
+    /// The maximum number of entries to list
     #[arg(long, default_value_t = 100, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=1_000))]
     limit: u64,
     #[command(flatten)]

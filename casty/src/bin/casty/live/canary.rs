@@ -26,13 +26,13 @@ pub(crate) struct Options {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
-    /// Move leaderships to a node. In a cluster with one group, it gets all the traffic
+    /// Make a node the leader of some groups. In a cluster with one group, it gets all the traffic
     Start(Start),
     /// Wait until the canary has done real work, and fail if anything fails
     Check(Check),
-    /// Let all nodes with the canary's build lead their share
+    /// Let all nodes with the canary's build lead their share of the groups
     Accept,
-    /// Move the leaderships away from the canary's build, also after `accept`
+    /// Move leadership away from the canary's build, even after `accept`
     Stop,
 }
 
@@ -40,26 +40,26 @@ enum Action {
 struct Start {
     /// The id of the node
     node: String,
-    /// How many groups it leads
+    /// How many groups the canary leads
     #[arg(long, value_name = "N", default_value = "1")]
     groups: NonZeroU16,
-    /// Let it lead all groups of which it has a replica
+    /// Let the canary lead every group that it replicates
     #[arg(long, conflicts_with = "groups")]
     all: bool,
 }
 
 #[derive(Args, Clone, Debug)]
 struct Check {
-    /// How long the canary has to lead, counted from `start`
+    /// How long the canary must lead, counted from `start`
     #[arg(long = "for", value_name = "DURATION", value_parser = times::duration, default_value = "30s")]
     time: Duration,
-    /// How many of its handlers have to change their entity
+    /// How many entity writes the canary must handle
     #[arg(long, value_name = "N", default_value_t = 20)]
     writes: u64,
     /// How many failures of each kind are tolerated
     #[arg(long, value_name = "N", default_value_t = 0)]
     allow: u64,
-    /// How long to wait for a verdict. Default: five minutes more than `--for`
+    /// How long to wait for a verdict [default: five minutes more than `--for`]
     #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
 }

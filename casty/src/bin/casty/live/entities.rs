@@ -34,7 +34,7 @@ pub(crate) struct List {
     /// Continue after this id
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     after: Option<String>,
-    /// The largest number of ids to list
+    /// The maximum number of ids to list
     #[arg(long, default_value_t = 100, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     limit: u64,
     /// List all ids

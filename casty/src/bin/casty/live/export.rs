@@ -28,10 +28,10 @@ pub(crate) struct Options {
     /// The entity's id, as a separate argument
     #[arg(allow_negative_numbers = true)]
     id: Option<String>,
-    /// Export all types whose values the program shows
+    /// Export every type whose state the program exposes
     #[arg(long, conflicts_with = "name")]
     all: bool,
-    /// Read the backup with this name in `http.backup_dir` of the node, so that all entities are of one moment
+    /// Read this backup from the node's `http.backup_dir`, to export a consistent snapshot
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
     /// Read the archive at this time or restore point

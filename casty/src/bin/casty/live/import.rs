@@ -26,12 +26,13 @@ const ASKED_ENTITIES: usize = 20;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// A file with the lines of `casty export`, or `-` for stdin. It may be compressed with gzip. All lines of a file are checked before the first is written
+    /// A file in the format of `casty export`, optionally gzipped, or `-` for stdin. A file is validated in full before
+    /// anything is written
     file: PathBuf,
     /// Only check the lines, and show the values that they would change
     #[arg(long)]
     dry_run: bool,
-    /// Do not ask at a terminal before stored data is replaced
+    /// Skip the confirmation prompt before replacing stored data
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]

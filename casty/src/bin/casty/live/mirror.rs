@@ -37,7 +37,7 @@ pub(crate) struct Options {
 enum Action {
     /// List the mirrors with their state and lag (the default)
     List,
-    /// Print the SQL that gives the sink the views of this node's program, as in `casty mirror views reports | psql`
+    /// Print the SQL that creates this program's views in the sink, as in `casty mirror views reports | psql`
     Views(Named),
     /// Wait until the sink has all earlier writes
     Wait {
@@ -49,7 +49,7 @@ enum Action {
     },
     /// List the rows that the sink rejected, or that the program cannot decode
     Refused(Named),
-    /// Overwrite the sink with a new copy. This continues a mirror that has stopped or is retired
+    /// Overwrite the sink with a new copy. This also restarts a stopped or retired mirror
     Copy(Change),
     /// Stop a mirror on all nodes. The sink keeps its rows
     Retire(Change),

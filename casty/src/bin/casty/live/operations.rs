@@ -20,7 +20,7 @@ use crate::times;
 pub(crate) struct Leave {
     /// The id of the node
     node: String,
-    /// How long to wait for the end. The node continues to leave after that
+    /// How long to wait for the node to leave. It keeps leaving after a timeout
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
@@ -31,7 +31,7 @@ pub(crate) struct Leave {
 pub(crate) struct Remove {
     /// The id of the node
     node: String,
-    /// How long to wait for the end. The removal continues after that
+    /// How long to wait for the removal to finish. It continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]
@@ -51,13 +51,14 @@ pub(crate) struct RemoveMachine {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Backup {
-    /// Download the backup into a new directory below this one, and verify it. This needs the role `export`, and works with any node
+    /// Download the backup into a new subdirectory of this one, and verify it. Requires the `export` role, and works
+    /// with any node
     #[arg(long, visible_alias = "out", value_name = "DIR", value_parser = crate::place::folder())]
     into: Option<PathBuf>,
-    /// Then remove all but this many backups of the cluster from that directory
+    /// Afterwards, keep only this many of the cluster's backups in that directory
     #[arg(long, value_name = "NUMBER", requires = "into")]
     keep: Option<NonZeroUsize>,
-    /// How long to wait for the end. The backup continues after that
+    /// How long to wait for the backup to finish. It continues after a timeout
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]

@@ -12,7 +12,7 @@ pub(crate) struct Options {
     /// The name of the entity type
     #[arg(value_name = "TYPE")]
     entity_type: String,
-    /// One flow, as `casty flows` lists it. Without it: all reminders and flows of the type, and all posts to it
+    /// A flow, as listed by `casty flows` [default: all of the type's reminders, flows and incoming posts]
     flow: Option<String>,
     #[command(flatten)]
     access: Access,

@@ -32,13 +32,13 @@ pub(crate) struct Options {
     /// A file with an id on each line, such as the output of `casty archive written`, or `-` for stdin
     #[arg(long, value_name = "FILE", group = "entities", conflicts_with = "backup")]
     ids: Option<PathBuf>,
-    /// All entities of the type
+    /// Restore all entities of the type
     #[arg(long, group = "entities", conflicts_with = "backup")]
     all: bool,
     /// Read the archive at this time or restore point
     #[arg(long, value_name = "TIME|POINT", value_parser = times::point, group = "source")]
     at: Option<At>,
-    /// Read the backup with this name in `http.backup_dir` of the node
+    /// Read this backup from the node's `http.backup_dir`
     #[arg(long, value_name = "NAME", group = "source")]
     backup: Option<String>,
     /// Only show the values that would change
@@ -47,7 +47,7 @@ pub(crate) struct Options {
     /// Skip the confirmation prompt. Required without a terminal
     #[arg(long, short)]
     yes: bool,
-    /// How long the node may take with `--at`
+    /// With `--at`, how long to wait for the result
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = times::duration)]
     wait: Duration,
     #[command(flatten)]

@@ -63,10 +63,10 @@ struct Filter {
     /// Select only the runs of the entity with this id. Requires `--type`
     #[arg(long = "id", id = "of_id", value_name = "ID", global = true, requires = "of_type")]
     id: Option<String>,
-    /// Select only the runs of this flow: the name of its method or of its message
+    /// Select only the runs of this flow, by its method or message name
     #[arg(long, global = true)]
     flow: Option<String>,
-    /// Select only the runs at this step
+    /// Select only the runs at this step. Give the name without its kind: `pay` for `until pay`
     #[arg(long, global = true)]
     step: Option<String>,
     /// Select only the runs in these states. As in the HTTP API, `running` covers queued, open and undoing
@@ -79,7 +79,7 @@ struct Filter {
     /// Select only the runs that started before this time, newest first
     #[arg(long, value_name = "TIME", global = true, value_parser = times::past)]
     before: Option<SystemTime>,
-    /// Select only the run with this id, for example from a log line
+    /// Select only the run with this full id, for example from a log line
     #[arg(long = "run", id = "of_run", value_name = "RUN", global = true)]
     run: Option<String>,
     #[arg(skip)]

@@ -19,7 +19,7 @@ const ROWS: usize = 12;
 pub(crate) struct Options {
     #[command(flatten)]
     list: ListWord,
-    /// Wait this long for the status `ok`, such as 60s
+    /// How long to wait for the status to become `ok`, such as 60s
     #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
     /// List all nodes, findings, types and groups
@@ -36,10 +36,10 @@ pub(crate) struct CanStop {
     /// The id of the node
     #[arg(required_unless_present = "order")]
     node: Option<String>,
-    /// List all nodes in the restart order with the fewest handovers, which has the leaders last
+    /// List all nodes in the restart order that needs the fewest handovers, with the leaders last
     #[arg(long, conflicts_with_all = ["node", "wait"])]
     order: bool,
-    /// Wait this long until the node may stop, such as 5m
+    /// How long to wait for the node to become safe to stop, such as 5m
     #[arg(long, value_name = "DURATION", value_parser = times::duration)]
     wait: Option<Duration>,
     #[command(flatten)]

@@ -32,17 +32,18 @@ pub(crate) struct Options {
 enum Action {
     /// List stuck work by cause (the default)
     List,
-    /// Try stuck reminders, posts or flows again now
+    /// Retry stuck reminders, posts or flows now
     #[command(override_usage = "casty stuck retry [OPTIONS] <KEY...|--cause <CAUSE>|--all>")]
     Retry {
         /// The keys that `casty stuck` shows
         #[arg(value_name = "KEY")]
         keys: Vec<String>,
-        /// Try all stuck work again
+        /// Retry all stuck work
         #[arg(long, conflicts_with = "keys")]
         all: bool,
     },
-    /// Delete stuck reminders, posts or flows. They are never handled, and a flow posts no undo. `casty runs cancel` ends a flow with its undos
+    /// Delete stuck reminders, posts or flows without handling or undoing them. To undo a flow's steps, use `casty runs
+    /// cancel` instead
     #[command(override_usage = "casty stuck discard [OPTIONS] <KEY...|--cause <CAUSE>>")]
     Discard {
         /// The keys that `casty stuck` shows

@@ -37,7 +37,7 @@ pub(crate) struct Top {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Chart {
-    /// The id of a node, which may have stopped
+    /// The id of a node, even one that has stopped
     node: Option<String>,
     /// Start at this time
     #[arg(long, visible_alias = "last", alias = "from", value_name = "TIME", default_value = "1h", value_parser = times::past_or_seconds)]
