@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { eventually, sees, textOf } from './browser.js';
 import { button, focus, open, page, tabTo, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { changes } from './reports.js';
+import { changes, run, step, summary } from './reports.js';
 
 const ACCOUNT = '#/entities?type=account&id=acme-042';
 const U128 = '340282366920938463463374607431768211455';
@@ -51,6 +51,7 @@ withMock('changes are marked, reads are rare, and a pause stops them', async (mo
   await open(mock, 'inspect', ACCOUNT);
   await sees(page, '.json', '1284050');
   assert.equal(await textOf(page, '.json .changed'), '');
+  assert(await page.getByText('Just changed').isHidden());
   mock.fields.customer = '9007199254740992';
   mock.fields.card = '{"number":"hidden","expires":"2031-04"}';
   await tick(3);
@@ -65,6 +66,7 @@ withMock('changes are marked, reads are rare, and a pause stops them', async (mo
   assert.equal(mock.count('entity'), 3);
   await button('Resume updates').click();
   await sees(page, '.json .changed', '"balance": 7,');
+  assert(await page.getByText('Just changed').isVisible());
 });
 
 withMock('large values fold, by keyboard and across updates', async (mock) => {
@@ -160,4 +162,56 @@ withMock('a pause shows at the entities of its type, and above the flows', async
   assert.equal(await page.getByText('casty resume payout').count(), 0);
   await page.goto(`${mock.url}#/flows`);
   await sees(page, 'main', 'The flow pay of payout is paused', 'casty resume payout pay');
+});
+
+withMock('a name, a bare id and the start of an id all lead to the entity', async (mock) => {
+  mock.ids.push('ann/0001', 'ann/0002');
+  await open(mock, 'inspect');
+  const search = async (/** @type {string} */ text) => {
+    await page.locator('#open').fill(text);
+    await page.keyboard.press('Enter');
+  };
+  await search('nobody');
+  await sees(page, '.matches', 'No ids start with “nobody”');
+  await tick(6);
+  assert.equal(mock.count('entities'), mock.report.types.length);
+
+  for (const text of [' ann ', 'ann/0001', 'payout/ann']) {
+    await search(text);
+    await page.getByRole('link', { name: 'payout/ann/0001' }).click();
+    await sees(page, '.entity', 'payout / ann/0001', '"balance"');
+  }
+  await search('acme');
+  await page.getByRole('link', { name: 'Open the full list' }).first().click();
+  await sees(page, '.side', 'acme-014', 'Next page');
+
+  mock.faults.entities = problem(503, 'group 12 has no leader');
+  await search('ann');
+  await sees(page, '.matches', 'Group 12 has no leader.');
+});
+
+withMock('a deleted entity still shows who changed it', async (mock) => {
+  mock.audit = changes();
+  await open(mock, 'inspect', '#/entities?type=account&id=gone');
+  await sees(page, '.changes', 'olga ran import');
+  assert(mock.requests.includes('audit ?type=account&id=gone&limit=10'));
+});
+
+withMock('an entity and its run name the failures and pauses that delay the run', async (mock) => {
+  const card = step(1, 'attempt', 'card', { state: 'open', ended_ms: null });
+  mock.runs = [run(1, 'open', { steps: [card] })];
+  mock.entity = { runs: mock.runs.map(summary) };
+  await open(mock, 'inspect', ACCOUNT);
+  await tick();
+  assert.doesNotMatch(await textOf(page, '.entity'), /is delayed/);
+  card.is_paused = true;
+  await tick(10);
+  await sees(page, '.notice', 'Travel is delayed.', 'is paused');
+
+  Object.assign(card, { is_paused: false, failures: 4, error: 'no connection' });
+  await tick(10);
+  const text = 'retrying step 1 (attempt card) after 4 failures. Last error: no connection';
+  await sees(page, '.notice', text);
+  await page.locator('.notice').getByRole('link', { name: 'Travel' }).click();
+  await sees(page, '.outcome', text);
 });

@@ -20,7 +20,7 @@ const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 const NEEDS = {
   cluster: 'view', chart: 'view',
   top: 'inspect', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
-  outcomes: 'inspect', runs: 'inspect', run: 'inspect', 'cancel-runs': 'operate', 'skip-undo': 'operate',
+  audit: 'inspect', outcomes: 'inspect', runs: 'inspect', run: 'inspect', 'cancel-runs': 'operate', 'skip-undo': 'operate',
 };
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
@@ -43,6 +43,7 @@ export class Mock {
   /** @type {Partial<Entity>} */ entity = {};
   /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
   /** @type {OutcomeList} */ outcomes = { outcomes: reports.outcomes(), errors: [] };
+  /** @type {AuditList} */ audit = { ...reports.changes(), entries: [] };
   runs = reports.runDetails();
   /** @type {{ stuck: Stuck[], errors: string[] }} */ stuck = { stuck: reports.stuck(), errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
@@ -97,6 +98,7 @@ export class Mock {
       const samples = (this.samples ?? reports.samples(this.report, node)).filter((sample) => sample.time_ms > Number(afterMs ?? 0));
       return json({ period_ms: reports.PERIOD_MS, samples });
     }
+    if (path === 'audit') return json(this.audit);
     if (path === 'top') return json(this.top);
     if (path === 'flows') return json(this.flows);
     if (path === 'outcomes') return json(this.outcomes);

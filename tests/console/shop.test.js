@@ -98,8 +98,9 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     const answers = (path, pattern) => eventually(async () => assert.match(await (await fetch(api + path)).text(), pattern));
     /** @param {string} order @param {string} flow */
     async function openRun(order, flow) {
-      await page.locator('#open').fill(`order/${order}`);
+      await page.locator('#open').fill('ann');
       await page.keyboard.press('Enter');
+      await page.locator('.matches').getByRole('link', { name: `order/${order}` }).click();
       await sees(page, 'h1', order);
       await page.locator('.related').getByRole('link', { name: flow }).click();
     }
@@ -115,7 +116,7 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
 
     await answers('order/ann%2F0001/status', /Expired/);
     await openRun('ann/0001', 'Checkout');
-    await sees(page, 'main', 'Error "Expired"', 'step 4 (until pay) timed out', '"seat": 3', 'Started by a post');
+    await sees(page, 'main', 'Error "Expired"', 'step 4 (until pay) timed out', '"seat": 3', 'Started by a message posted by an entity');
 
     await openRun('ann/0002', 'Checkout');
     await sees(page, '.story', 'waiting at step 4 (until pay)', 'The wait times out in', '"seat": 7');

@@ -1,11 +1,11 @@
 // The screen of entities: their types, a page of ids, and one entity.
 
-import { entityView } from './entity.js';
+import { entityView, matchingIds } from './entity.js';
 import { number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, firstOf, icon, onSubmit, prose, roleTooLow, typed } from './parts.js';
 import { entitiesLink, route } from './route.js';
-import { changed, hasRole, ids } from './store.js';
+import { SEARCHED_TYPES, changed, hasRole, ids } from './store.js';
 import { topEntities } from './top.js';
 
 const TYPING_MS = 250;
@@ -19,8 +19,11 @@ export function entities(report) {
       hasRole('inspect') ? empty('search', 'No entity types', 'A type appears here when a node has started it.') : roleTooLow('entities')
     }`;
   }
-  if (type === null) return topEntities(report);
-  const [types, more] = firstOf(report.types, 12, 'types');
+  const [types, more] = firstOf(report.types, SEARCHED_TYPES, 'types');
+  if (type === null) {
+    if (!prefix) return topEntities(report);
+    return html`<div class="title"><h1>Search</h1></div>${types.map(({ name }) => matchingIds(name, prefix))}${more}`;
+  }
   return html`
     <div class="entities ${id === null ? '' : 'is-open'}">
       <nav class="side" aria-label="Entities">

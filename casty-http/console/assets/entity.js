@@ -5,10 +5,11 @@ import { runs } from './flows.js';
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
-import { entitiesLink, nodeLink, route } from './route.js';
+import { REPLICAS, copy, empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
+import { entitiesLink, nodeLink, route, runLink } from './route.js';
 import { relatedRuns } from './runs.js';
-import { changed, entity, hasRole, remainingRuns, stuck } from './store.js';
+import { audit, changed, entity, hasRole, matches, oldestRun, remainingRuns, stuck } from './store.js';
+import { currentStep, waiting } from './story.js';
 import { stuckNotices } from './stuck.js';
 import { fields } from './values.js';
 
@@ -50,12 +51,35 @@ function withoutState(reason, name, time) {
   const { value, error } = remainingRuns;
   // An unknown type has no runs, and neither has a cluster that is too old to list them.
   const problem = error && ![404, 409].includes(error.status) ? failure('The runs could not be loaded.', error) : nothing;
-  if (!value?.runs.length) return [problem, empty('search', 'Not found', prose(sentence(reason.message)))];
+  const similar = matches.get(name.type)?.value?.ids.length ? matchingIds(name.type, name.id) : null;
+  const log = audit.value?.entries.length ? changes(audit.value) : failure('The audit log could not be loaded.', audit.error);
+  if (!value?.runs.length) return [problem, similar ?? empty('search', 'Not found', prose(sentence(reason.message))), log];
   return [
     problem,
     notice('unknown', 'This entity has no state.', 'It was deleted or never stored any. Its runs are listed until they expire.'),
     recentRuns(value, name, time),
+    similar,
+    log,
   ];
+}
+
+/** @param {string} type @param {string} prefix */
+export function matchingIds(type, prefix) {
+  const { value, error } = matches.get(type) ?? {};
+  const note = value ? `${value.ids.length || value.next ? 'Ids that' : 'No ids'} start with “${prefix}”` : 'Loading…';
+  return html`
+    <section class="card matches">
+      ${head(type, error ? prose(sentence(error.message)) : note)}
+      <ul class="list">${value?.ids.map((id) => html`<li>${entityLink(type, id)}</li>`)}</ul>
+      ${value?.next && html`<a class="more" href=${entitiesLink({ type, prefix })}>Open the full list</a>`}
+    </section>`;
+}
+
+/** @param {RunDetails} run */
+function delayNotice(run) {
+  const step = currentStep(run);
+  if (!run.is_paused && !step?.is_paused && !step?.failures && !step?.undo?.failures) return nothing;
+  return notice('degraded', html`<a href=${runLink(run)}>${unqualified(run.flow)}</a> is delayed.`, waiting(run));
 }
 
 /** @param {RunList} list @param {{ type: string, id: string }} name @param {number} time */
@@ -85,6 +109,7 @@ function details(report, read) {
     ${stuckNotices(read.stuck, false, report.time_ms)}
     ${stuckNotices(read.stuck_incoming, true, report.time_ms)}
     ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
+    ${oldestRun.value && delayNotice(oldestRun.value)}
     ${read.runs?.length ? recentRuns({ runs: read.runs, has_more: !!read.has_more_runs }, { type, id }, read.read_ms) : nothing}
     <div class="columns">
       <section class="card state">

@@ -14,7 +14,7 @@ export class Poll {
 
   /**
    * Without `everyMs`, a path is read until it has an answer. `address` completes the path of each request.
-   * @param {{ parse: (text: string, before: T | null) => T, done: (error: Problem | null) => void,
+   * @param {{ parse?: (text: string, before: T | null) => T, done: (error: Problem | null) => void,
    *   address?: (path: string, before: T | null) => string, everyMs?: number, timeoutMs?: number }} options
    */
   constructor(options) {
@@ -42,7 +42,7 @@ export class Poll {
   async refresh() {
     this.#cancel();
     if (this.#path === null) return;
-    const { parse, done, address, everyMs = 5000, timeoutMs } = this.#options;
+    const { parse = (text) => JSON.parse(text), done, address, everyMs = 5000, timeoutMs } = this.#options;
     const abort = (this.#running = new AbortController());
     const next = performance.now() + everyMs;
     try {

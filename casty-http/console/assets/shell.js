@@ -83,7 +83,7 @@ function header(report) {
           ? html`
         <form class="find" @submit=${onSubmit((text, form) => open(report, text, form))}>
           ${icon('search')}
-          <input id="open" aria-label="Open an entity or find a run" placeholder="Find type/id or a run id" autocomplete="off"
+          <input id="open" aria-label="Open an entity or find a run" placeholder="Find an entity or run id" autocomplete="off"
             spellcheck="false" aria-keyshortcuts="/" required><kbd aria-hidden="true">/</kbd>
         </form>`
           : nothing
@@ -96,13 +96,13 @@ function header(report) {
     </div></header>`;
 }
 
-/** Finds a run by its id, or opens `type/id`. Both may contain slashes. @param {Cluster} report @param {string} text @param {HTMLFormElement} form */
+/** Opens `type/id`, which may both contain slashes, or searches for an id. @param {Cluster} report @param {string} text @param {HTMLFormElement} form */
 function open(report, text, form) {
   const known = report.types.map(({ name }) => name).filter((name) => `${text}/`.startsWith(`${name}/`));
-  const type = known.sort().at(-1) ?? text.split('/')[0];
-  const run = text.trim();
-  const isRunId = !known.length && !isOlderForm(run);
-  location.hash = isRunId ? runsLink({ run }) : entitiesLink({ type, id: text.slice(type.length + 1) || null });
+  const type = known.sort().at(-1);
+  const id = text.trim();
+  if (type) location.hash = entitiesLink({ type, id: text.slice(type.length + 1) || null });
+  else location.hash = isOlderForm(id) ? entitiesLink({ prefix: id }) : runsLink({ run: id });
   form.reset();
 }
 

@@ -11,6 +11,7 @@ import { childrenOf, query, route, runsRequest } from './route.js';
 
 const OLD_AFTER_MS = 3000;
 const TOAST_MS = 6000;
+export const SEARCHED_TYPES = 12;
 const CHILDREN_EVERY_MS = 15_000;
 
 const initial = () => ({
@@ -57,28 +58,37 @@ export const chart = new Poll({
 // The node logs each of the following reads, so they are rare.
 
 /** @type {Poll<Ids>} */
-export const ids = new Poll({ parse: (text) => JSON.parse(text), done });
+export const ids = new Poll({ done });
+
+/** @type {Map<string, Poll<Ids>>} The ids that match a search, by type. */
+export const matches = new Map();
 
 /** @type {Poll<Top>} */
-export const top = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 15_000 });
+export const top = new Poll({ done, everyMs: 15_000 });
 
 /** @type {Poll<FlowList>} */
-export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+export const flows = new Poll({ done, timeoutMs: 60_000 });
 
 /** @type {Poll<OutcomeList>} */
-export const outcomes = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+export const outcomes = new Poll({ done, timeoutMs: 60_000 });
 
 /** @type {Poll<RunList>} */
-export const runs = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+export const runs = new Poll({ done, timeoutMs: 60_000 });
 
 /** @type {Poll<RunList>} The runs of an entity without state, which has no report to list them. */
-export const remainingRuns = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
+export const remainingRuns = new Poll({ done, everyMs: 5000 });
+
+/** @type {Poll<AuditList>} The changes of an entity without state. */
+export const audit = new Poll({ done });
+
+/** @type {Poll<RunDetails>} The oldest running run that an entity lists, because its report has no failures or pauses. */
+export const oldestRun = new Poll({ done, everyMs: 10_000 });
 
 /** @type {Poll<RunWithValues>} */
 export const run = new Poll({ parse: runWithValues, done, everyMs: 3000 });
 
 /** @type {Poll<RunList>} The runs that the displayed run started. */
-export const children = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+export const children = new Poll({ done, timeoutMs: 60_000 });
 
 /** @type {RunDetails | null} The displayed run as it was when its children were last requested. */
 let listedParent = null;
@@ -109,19 +119,35 @@ export function changed(change) {
   chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? (id ?? '') : null })}` : null);
   const showsEntities = screen === 'entities' && hasRole('inspect');
   const type = showsEntities ? route().type : null;
-  top.watch(showsEntities && type === null ? 'top' : null);
+  top.watch(showsEntities && type === null && !prefix ? 'top' : null);
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
-  remainingRuns.watch(entity.error?.status === 404 ? `runs${query({ type, id, newest_first: 'true', limit: '30' })}` : null);
+
+  const isMissing = entity.error?.status === 404;
+  const oldest = entity.isPaused ? null : entity.value?.runs?.findLast((it) => it.state === 'open' || it.state === 'undoing');
+  oldestRun.watch(oldest ? `run${query({ type, id, run: oldest.run })}` : null);
+  audit.watch(isMissing ? `audit${query({ type, id, limit: '10' })}` : null);
+  if (isMissing) search(type, id);
+  else search(null, showsEntities && type === null ? prefix : null);
+  remainingRuns.watch(isMissing ? `runs${query({ type, id, newest_first: 'true', limit: '30' })}` : null);
+
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
   outcomes.watch(screen === 'flows' && hasRole('inspect') ? 'outcomes' : null);
   runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...runsRequest(), limit: '50' })}` : null);
   run.watch(screen === 'run' && hasRole('inspect') ? `run${query({ type: route().type, id, run: route().run })}` : null);
   followChildren(run.value);
   // An entity without state has no report, but posts to it can be stuck.
-  if (entity.error?.status === 404) stuck.watch('stuck');
+  if (isMissing) stuck.watch('stuck');
   else stuck.watch(screen === 'stuck' && hasRole('inspect') ? `stuck${query({ cause, key })}` : null);
   changes.dispatchEvent(new Event('change'));
+}
+
+/** Reads the ids that start with a text, for one type or for all. @param {string | null} only @param {string | null} prefix */
+function search(only, prefix) {
+  const all = cluster.value?.types.map(({ name }) => name) ?? [];
+  const types = only ? all.filter((type) => type === only) : all.slice(0, state.opened.get('types') || SEARCHED_TYPES);
+  for (const type of types) if (!matches.has(type)) matches.set(type, new Poll({ done }));
+  for (const [type, poll] of matches) poll.watch(prefix && types.includes(type) ? `entities${query({ type, prefix, limit: '15' })}` : null);
 }
 
 /**

@@ -1,7 +1,7 @@
 // What happened in a run: what started it, its input, its result or what it waits for, and the runs that it started.
 
 import { isOlderForm, stepInText, timeLeft } from './flows.js';
-import { duration, sentence, unqualified } from './format.js';
+import { duration, plural, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { entityLink, fact, head, prose } from './parts.js';
 import { childrenOf, runLink } from './route.js';
@@ -19,7 +19,8 @@ export function startedBy({ started_by: origin, parent }) {
     return fact('Started by', link, parent ? '(parent)' : handler);
   }
   if (!origin) return nothing;
-  return fact('Started by', origin.reminder ? html`the reminder <code>${origin.reminder}</code>` : `a ${origin.kind}`, handler);
+  const kind = origin.kind === 'post' ? 'a message posted by an entity' : `a ${origin.kind}`;
+  return fact('Started by', origin.reminder ? html`the reminder <code>${origin.reminder}</code>` : kind, handler);
 }
 
 /** @param {RunWithValues} read */
@@ -66,15 +67,24 @@ function ending(read) {
   return html`The run ${verb} ${last.state === 'ended' ? 'after' : 'at'} ${step}.`;
 }
 
+/** @param {RunDetails} read */
+export const currentStep = (read) =>
+  read.steps.findLast((it) => (read.state === 'undoing' ? it.undo?.state === 'under way' : it.state === 'open'));
+
 /** Says what an unfinished run is waiting for. @param {RunDetails} read */
-function waiting(read) {
+export function waiting(read) {
   if (read.is_paused) return 'The flow is paused. The run continues when an operator resumes it.';
   if (read.state === 'queued') return 'The run is queued behind earlier runs of this flow, or by its rate limit.';
   const isUndoing = read.state === 'undoing';
-  const step = read.steps.findLast((it) => (isUndoing ? it.undo?.state === 'under way' : it.state === 'open'));
+  const step = currentStep(read);
   if (!step) return isUndoing ? 'The run is finishing.' : 'The run is between steps.';
 
   const pause = step.is_paused ? html` It cannot continue while ${step.target_type ? target(step) : 'a target'} is paused.` : nothing;
+  const { failures, error } = (isUndoing && step.undo) || step;
+  if (failures) {
+    return html`The run is retrying ${isUndoing ? 'the undo of ' : ''}${stepInText(step)} after ${plural(failures, 'failure')}.${pause}
+      ${error && html`Last error: <code class="cause">${error}</code>`}`;
+  }
   if (isUndoing) return html`The run is undoing ${stepInText(step)}.${pause}`;
   const age = step.began_ms === null ? '' : ` for ${duration(read.read_ms - step.began_ms)}`;
   const left = step.kind === 'until' && timeLeft(step.deadline_ms, read.read_ms);
