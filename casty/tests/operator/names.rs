@@ -35,7 +35,7 @@ fn types() -> String {
 
 /// Returns the only request of a command.
 fn request(command: &str) -> String {
-    let mock = Mock::new([problem(409, "no")]);
+    let mock = Mock::new([problem(400, "no")]);
     let ran = mock.run_line(command);
     assert_eq!(mock.requests().len(), 1, "{command}: {ran:?}");
     mock.requests().remove(0)
@@ -45,7 +45,7 @@ fn request(command: &str) -> String {
 fn one_argument_names_the_same_entity_as_two() {
     for command in CHANGES.into_iter().chain(REPORTS) {
         for entity in ["order ann", "order -1", "order /a/b/", "eu/order a/b", "shop carts/1"] {
-            let mock = Mock::new([types(), problem(409, "no")]);
+            let mock = Mock::new([types(), problem(400, "no")]);
             let ran = mock.run_line(&command.replace('@', &entity.replace(' ', "/")));
             assert_eq!(mock.requests(), [LOOKUP, &request(&command.replace('@', entity))], "{command}: {ran:?}");
         }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::commands::HOSTILE;
 use super::fixtures::{answer, part, with, without};
-use super::mock::{Mock, edited, ok};
+use super::mock::{Mock, edited, ok, problem, recorded};
 
 const CONTRACT: &str = r#"format 2
 
@@ -192,4 +192,58 @@ fn a_guard_can_be_removed_unless_a_run_has_skipped_its_step() {
         let ran = against(state, names);
         assert!(ran.code == 0 && ran.out.contains("can be removed"), "{ran:?}");
     }
+}
+
+#[test]
+fn a_mistaken_filter_gets_a_hint_and_cancels_nothing() {
+    for (option, value, hint) in [("--step", "until pay", "try `pay`"), ("--run", "9f3c2a7b", "the full id")] {
+        let mock = Mock::new([edited("runs", [("/runs", json!([]))])]);
+        let listed = mock.run(&["runs", option, value]);
+        assert!(listed.code == 0 && listed.err.contains(hint), "{listed:?}");
+        let cancelled = mock.run(&["runs", "cancel", option, value, "--yes"]);
+        assert!(cancelled.code == 1 && cancelled.err.contains(hint), "{cancelled:?}");
+        assert!(mock.requests().iter().all(|request| request.starts_with("GET") && !request.contains("step=pay")));
+
+        assert_eq!(Mock::new([recorded("runs")]).run(&["runs", option, value]).err, "");
+    }
+}
+
+#[test]
+fn reversed_times_and_a_bare_run_id_are_rejected_with_advice() {
+    let mock = Mock::new([recorded("runs")]);
+    for (line, advice) in [("runs --since 1m --until 2h", "swap"), ("runs show 7f", "casty runs --run")] {
+        let ran = mock.run_line(line);
+        assert!(ran.code == 2 && ran.err.contains(advice), "{ran:?}");
+    }
+    assert_eq!(mock.requests(), [""; 0]);
+    assert_eq!(mock.run_line("runs --since 2h --until 1m").code, 0);
+}
+
+#[test]
+fn a_deleted_entity_lists_its_runs_and_still_fails() {
+    let show = |line, runs| {
+        let ran = Mock::new([problem(404, "it has no state"), runs]).run_line(line);
+        assert!(ran.code == 1 && ran.err.contains("it has no state"), "{ran:?}");
+        ran.out
+    };
+    assert!(show("entity order ann", recorded("runs")).contains("shop::Checkout"));
+    assert_eq!(show("entity order ann --json", recorded("runs")), "");
+    assert_eq!(show("entity order ann", problem(503, "no leader")), "");
+}
+
+#[test]
+fn deleting_and_erasing_say_what_happens_to_a_running_run() {
+    for command in ["delete", "erase"] {
+        let ran = Mock::new([recorded("runs")]).run_at_terminal(&[command, "order", "ann"], "n\n");
+        assert!(ran.err.contains("unless it is past the point of no return"), "{ran:?}");
+    }
+    let remains = edited("erase", [("/remains/0/kind", json!("open_run")), ("/remains/0/until_ms", json!(null))]);
+    let out = Mock::new([remains]).run_line("erase order ann --dry-run").out;
+    assert!(out.contains("the run finishes"), "{out}");
+}
+
+#[test]
+fn a_posted_message_is_not_mistaken_for_an_http_post() {
+    let out = Mock::new([edited("run", [("/started_by/kind", json!("post"))])]).run_line("runs show order ann 7f").out;
+    assert!(out.contains("Started by: a message posted by an entity"), "{out}");
 }

@@ -209,7 +209,7 @@ pub(super) fn list(options: &Options) -> Result<Exit, Failure> {
         Some(next) => note(format_args!("earlier changes follow; use `--before {next}`")),
         None if changes.entries.is_empty() => {
             let keep = if keep_ms >= DAY_MS { count(keep_ms / DAY_MS, "day") } else { span(keep_ms) };
-            note(format_args!("no such change is recorded; the record keeps changes for {keep}, from level 3 on"));
+            note(format_args!("no such change is recorded; the audit log keeps changes for {keep}"));
         }
         None => {}
     }

@@ -9,8 +9,8 @@ use serde_json::value::RawValue;
 use super::admin::Access;
 use super::audit::Changes;
 use super::flows::{Run, relative};
-use super::names::{EntityArgs, EntityName};
-use super::runs::{Summary, excerpt};
+use super::names::EntityArgs;
+use super::runs::{self, Summary, excerpt};
 use super::stuck::Stuck;
 use crate::output::{self, Exit, Failure, Text, count, note, or_empty, print, span, table};
 
@@ -169,8 +169,15 @@ struct Reminder {
 
 pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
-    let EntityName { entity_type, id } = options.entity.resolve(&admin)?;
-    let answer = admin.with_progress(|| admin.get::<Entity>("entity", &[("type", &entity_type), ("id", &id)]))?;
+    let name = options.entity.resolve(&admin)?;
+    let answer =
+        admin.with_progress(|| admin.get::<Entity>("entity", &[("type", &name.entity_type), ("id", &name.id)]));
+    // A deleted entity has no report, but its runs are kept until they expire.
+    if matches!(answer, Err(Failure { exit: Exit::Refused, .. })) && !admin.prints_json {
+        print(runs::recent(&admin, &name))?;
+    }
+
+    let answer = answer?;
     let entity = &answer.value;
     let stuck = |title: &str, stuck: &[Stuck]| {
         let items: String = stuck.iter().map(|stuck| stuck.describe(entity.read_ms)).collect();

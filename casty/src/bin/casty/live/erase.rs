@@ -63,8 +63,8 @@ impl Remains {
         let until = match self.kind.0.as_str() {
             "map" if is_own && is_deleted => "the leader has removed the entries",
             "state" | "map" | "index" | "reminder" => "this entity is changed or erased",
-            "queued_run" | "open_run" => "the run has ended; see `casty runs`, and `casty status` for a pause",
-            "post" => "the post has arrived; see `casty stuck`, and `casty status` for a pause",
+            "queued_run" | "open_run" => "the run finishes; see `casty runs`, and `casty status` for a pause",
+            "post" => "the post arrives; see `casty stuck`, and `casty status` for a pause",
             "audit" => "`casty erase` has run for this id",
             "reply" => "its caller writes again or pauses, or two minutes after it has stopped",
             "mirror" => "the sink has the change; see `casty mirror`",

@@ -95,7 +95,8 @@ struct StoppedFlow {
     called: Vec<String>,
 }
 
-pub(super) const UNDOS: &str = "Its flows stop and post the undos of their calls, which change other entities.";
+pub(super) const UNDOS: &str = "Each of its runs stops and undoes its steps, unless it is past the point of no \
+    return. The undos change other entities.";
 
 impl Deleted {
     fn describe(&self) -> String {
@@ -104,7 +105,10 @@ impl Deleted {
         if let Some(reminders) = self.reminders.as_deref().filter(|names| !names.is_empty()) {
             text += &format!("Its reminders are removed: {}.\n", joined(reminders));
         }
-        let Some(flows) = &self.flows else { return format!("{text}{UNDOS}\n") };
+        let Some(flows) = &self.flows else {
+            // A node that does not list them has no point of no return either.
+            return format!("{text}Its flows stop and post the undos of their calls, which change other entities.\n");
+        };
         for StoppedFlow { name, called } in flows {
             let name = Text(name.clone());
             text += &if name.0.parse::<RunId<()>>().is_ok() {

@@ -132,6 +132,7 @@ impl fmt::Display for Start {
         match (&self.run, &self.reminder) {
             (Some(run), _) => write!(f, "the run {run}")?,
             (None, Some(name)) => write!(f, "the reminder {name}")?,
+            (None, None) if self.kind.0 == "post" => f.write_str("a message posted by an entity")?,
             (None, None) => write!(f, "a {}", self.kind)?,
         }
         if let Some(handler) = &self.handler {

@@ -25,6 +25,12 @@ const LISTED_RUNS: u32 = 100;
 /// How many runs a question or a result names.
 const NAMED_RUNS: usize = 20;
 
+const RUN_ID_DIGITS: usize = 32;
+
+/// The words that `casty flows` prints before the name of a step.
+const STEP_KINDS: [&str; 10] =
+    ["call", "calls", "child", "children", "attempt", "run", "with", "until", "sleep", "undoing"];
+
 #[derive(Args, Clone, Debug)]
 #[command(override_usage = "casty runs [OPTIONS] [TYPE[/ID]] [ID]
        casty runs [OPTIONS] --against <CONTRACT>
@@ -77,7 +83,7 @@ struct Filter {
     #[arg(long, value_name = "TIME", global = true, value_parser = times::past)]
     since: Option<SystemTime>,
     /// Select only the runs that started before this time, newest first
-    #[arg(long, value_name = "TIME", global = true, value_parser = times::past)]
+    #[arg(long, visible_alias = "until", value_name = "TIME", global = true, value_parser = times::past)]
     before: Option<SystemTime>,
     /// Select only the run with this full id, for example from a log line
     #[arg(long = "run", id = "of_run", value_name = "RUN", global = true)]
@@ -139,6 +145,10 @@ impl TargetArgs {
         let (entity, run) = match &self.words[..] {
             [name, id, run] => (EntityName::resolve(admin, name, Some(id))?, run),
             [name, run] if name.contains('/') => (EntityName::resolve(admin, name, None)?, run),
+            [run] if !run.contains('/') => {
+                return Err(Exit::Usage.because(
+"cannot tell which run is meant; give `TYPE/ID RUN`, or find its entity with `casty runs --run RUN`"));
+            }
             _ => return Err(Exit::Usage.because("cannot tell which run is meant; give `TYPE/ID RUN` or `TYPE ID RUN`")),
         };
         Ok(Target { name: entity.entity_type, entity: entity.id, run: run.clone() })
@@ -176,6 +186,22 @@ impl Filter {
             query.extend([("after_type", r#type.0.clone()), ("after_id", id.0.clone()), ("after_run", run.0.clone())]);
         }
         query
+    }
+
+    /// Points out likely mistakes after nothing matched. They are not corrected, because a cancel would then reach runs
+    /// that it was not given: a step's name may contain spaces, and steps of different kinds may share a name.
+    fn print_hints(&self) {
+        if let Some((kind, name)) = self.step.as_deref().and_then(|step| step.split_once(' '))
+            && STEP_KINDS.contains(&kind)
+        {
+            note(format_args!("`--step` takes a step's name without its kind; try `{}`", Text(name.to_owned())));
+        }
+        if let Some(run) = &self.run
+            && run.len() < RUN_ID_DIGITS
+            && run.chars().all(|digit| digit.is_ascii_hexdigit())
+        {
+            note(format_args!("`--run` needs the full id, which has {RUN_ID_DIGITS} digits"));
+        }
     }
 
     /// Replaces the state `running`, which the admin service does not know, with these states.
@@ -216,6 +242,12 @@ struct Cancelled {
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let Options { action, listing, filter, against, access } = options;
+    if let (Some(since), Some(before)) = (filter.since, filter.before)
+        && since > before
+    {
+        return Err(Exit::Usage.because("cannot select runs: `--since` is later than `--before`; swap the two times"));
+    }
+
     let has_filter = *filter != Filter::default();
     let has_scope = listing.scope.name.is_some();
     let admin = access.admin()?;
@@ -283,6 +315,17 @@ pub(super) fn unfinished(admin: &Admin, entity: &EntityName) -> String {
     section(admin, "Its unfinished runs:", &filter)
 }
 
+/// Returns the table of an entity's newest runs. It is empty if there are none, or if they cannot be read.
+pub(super) fn recent(admin: &Admin, entity: &EntityName) -> String {
+    let filter = Filter {
+        entity_type: Some(entity.entity_type.clone()),
+        id: Some(entity.id.clone()),
+        newest_first: true,
+        ..Filter::default()
+    };
+    listed(admin, &filter, NAMED_RUNS).map(|(runs, all)| excerpt(&runs, all.has_more)).unwrap_or_default()
+}
+
 /// Returns the first runs of a filter under a title. The rest of the output is useful even if they cannot be read.
 fn section(admin: &Admin, title: &str, filter: &Filter) -> String {
     match listed(admin, filter, NAMED_RUNS) {
@@ -344,6 +387,9 @@ fn list(admin: &Admin, Listing { scope, limit, newest }: &Listing, filter: &Filt
         text += &format!("\nThese are the first {}. Add a filter, or raise `--limit`.\n", runs.len());
     }
     admin.print(&serde_json::to_string(&all).unwrap_or_default(), text)?;
+    if runs.is_empty() {
+        filter.print_hints();
+    }
     Ok(Exit::Ok)
 }
 
@@ -405,6 +451,7 @@ fn cancel_all(admin: &Admin, filter: &Filter, is_forced: bool, is_sure: bool) ->
     }
     let (runs, _) = listed(admin, &filter, usize::MAX)?;
     if runs.is_empty() {
+        filter.print_hints();
         return Err(Exit::Refused.because("cannot find a queued or an open run that matches; nothing was changed"));
     }
     if !is_sure {
