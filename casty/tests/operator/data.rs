@@ -198,7 +198,7 @@ fn compressed_files_and_those_in_utf_16_are_sent_as_plain_lines() {
 
 #[test]
 fn delete_and_put_back_need_a_terminal_or_yes_and_a_delete_names_its_undos() {
-    let mock = Mock::new([edited("delete", [("/flows/0/name", json!("place"))])]);
+    let mock = Mock::new([edited("delete", [("/flows/0/name", json!("place")), ("/runs", json!([]))])]);
     for command in [&["delete", "order", "1"][..], &["put-back", "order", "1", "--backup", "x"]] {
         let ran = mock.run(command);
         assert!(ran.code == 2 && ran.err.contains("`--yes`") && mock.requests().is_empty(), "{ran:?}");

@@ -72,7 +72,7 @@ pub(crate) enum Command {
     /// Count each flow's runs by version and current step
     Flows(flows::Options),
     /// List, show or cancel flow runs, or skip an undo
-    Runs(runs::Options),
+    Runs(Box<runs::Options>),
     /// List, retry or discard reminders, posts and flows that keep failing
     Stuck(stuck::Options),
     /// Export entities as JSON lines from the cluster, a backup or the archive
