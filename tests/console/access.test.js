@@ -15,7 +15,7 @@ withMock('signing in leads to the linked screen, and signing out forgets all', a
   for (const [token, cause] of [['wrong', 'not in the file'], ['ключ', 'only ASCII']]) {
     await page.getByLabel('Token').fill(token);
     await page.keyboard.press('Enter');
-    await sees(page, '[role=alert]', 'The token was refused.', cause);
+    await sees(page, '[role=alert]', 'The token was rejected.', cause);
   }
   await page.getByLabel('Token').fill(' operate ');
   await page.keyboard.press('Enter');

@@ -22,7 +22,7 @@ withMock('the start names the entities that stand out, is read rarely, and leads
   assert.deepEqual([mock.count('top'), mock.count('entities')], [1, 0]);
   mock.top = { ...mock.top, overloaded: [], largest: [], counted_ms: null, errors: ['cannot include the calls of node-4'] };
   await tick();
-  await sees(page, 'main', 'Cannot include the calls of node-4.', 'Not counted yet', 'No entity is overloaded.', 'The count is under way.');
+  await sees(page, 'main', 'Cannot include the calls of node-4.', 'Not counted yet', 'No entity is overloaded.', 'Counting…');
 
   await page.getByRole('link', { name: 'account/acme-041' }).click();
   await sees(page, '.entity', 'account / acme-041', '"balance"');
@@ -30,7 +30,7 @@ withMock('the start names the entities that stand out, is read rarely, and leads
   assert.equal(mock.count('top'), 2);
   mock.faults.top = problem(503, 'cannot begin the request');
   await page.getByRole('link', { name: 'Top entities' }).click();
-  await sees(page, 'main', 'The top entities are missing.', 'account 118,204 – –');
+  await sees(page, 'main', 'The top entities could not be loaded.', 'account 118,204 – –');
 });
 
 withMock('numbers are shown and copied exactly', async (mock) => {
@@ -105,10 +105,10 @@ withMock('pages, the search and the back button lead to an entity', async (mock)
   await page.goBack();
   await sees(page, 'main', 'Select an entity', 'acme-000');
 
-  await page.getByLabel('Start of the id').fill('acme-04');
+  await page.getByLabel('Id prefix').fill('acme-04');
   await tick();
   assert.equal(await textOf(page, '.id'), 'acme-040 acme-041 acme-042 acme-043 acme-044');
-  await page.getByLabel('Start of the id').blur();
+  await page.getByLabel('Id prefix').blur();
   await page.keyboard.type('/account/-a/../b c&d#+\n');
   await sees(page, '.command', "casty entity --json -- account '-a/../b c&d#+'");
 });
@@ -127,7 +127,7 @@ withMock('empty lists and errors have their words', async (mock) => {
   await sees(page, 'main', 'Cannot show the values', '4 (this node has 3)');
   mock.faults.entity = problem(503, 'cannot read it: group 12 does not answer');
   await tick(3);
-  await sees(page, 'main', 'This state is old.', 'group 12 does not answer', '"pin"');
+  await sees(page, 'main', 'This state is out of date.', 'group 12 does not answer', '"pin"');
   mock.faults.entity = problem(404, 'cannot read it: it has no state');
   await tick(3);
   assert.equal(await page.locator('.json').count(), 0);
@@ -142,26 +142,26 @@ withMock('an entity shows who has changed it, and a list with a gap does not say
   await open(mock, 'inspect', ACCOUNT);
   await sees(page, '.changes', 'Kept for 90 d', 'olga ran import on node-2. Changed this entity: balance.', 'entry 9',
     'May have changed this entity, among 1,000,000. The outcome of the request is not known.', 'An operator ran restore');
-  const gaps = { 'below level 3': { keep_ms: null }, 'not confirmed': { is_current: false }, 'was full': { dropped_until_ms: 1 } };
+  const gaps = { 'before cluster version 3': { keep_ms: null }, 'not confirmed': { is_current: false }, 'was full': { dropped_until_ms: 1 } };
   for (const [text, gap] of Object.entries(gaps)) {
     mock.entity = { changes: { ...changes(), entries: [], ...gap } };
     await tick(3);
     await sees(page, '.changes', text);
-    assert.equal(await page.getByText('No change is recorded.').count(), 0);
+    assert.equal(await page.getByText('No changes recorded.').count(), 0);
   }
   mock.entity = { changes: { ...changes(), entries: [] } };
   await tick(3);
-  await sees(page, '.changes', 'No change is recorded.');
+  await sees(page, '.changes', 'No changes recorded.');
 });
 
 withMock('a pause shows at the entities of its type, and above the flows', async (mock) => {
   const since = { since_ms: mock.report.time_ms };
   mock.report.pauses = [{ type: 'account', flow: null, ...since }, { type: 'payout', flow: 'pay', ...since }];
   await open(mock, 'inspect', ACCOUNT);
-  await sees(page, '.entity', 'The background work of account is paused', 'casty resume account');
+  await sees(page, '.entity', 'The background work of account has been paused', 'casty resume account');
   assert.equal(await page.getByText('casty resume payout').count(), 0);
   await page.goto(`${mock.url}#/flows`);
-  await sees(page, 'main', 'The flow pay of payout is paused', 'casty resume payout pay');
+  await sees(page, 'main', 'The flow pay of payout has been paused', 'casty resume payout pay');
 });
 
 withMock('a name, a bare id and the start of an id all lead to the entity', async (mock) => {
@@ -185,9 +185,9 @@ withMock('a name, a bare id and the start of an id all lead to the entity', asyn
   await page.getByRole('link', { name: 'Open the full list' }).first().click();
   await sees(page, '.side', 'acme-014', 'Next page');
 
-  mock.faults.entities = problem(503, 'group 12 has no leader');
+  mock.faults.entities = problem(503, 'cannot list the ids');
   await search('ann');
-  await sees(page, '.matches', 'Group 12 has no leader.');
+  await sees(page, '.matches', 'Cannot list the ids.');
 });
 
 withMock('a deleted entity still shows who changed it', async (mock) => {

@@ -8,7 +8,7 @@ import { stuck } from './reports.js';
 
 withMock('runs are counted on request, and lead to the steps of their entity', async (mock) => {
   await open(mock, 'inspect', '#/flows');
-  await sees(page, 'main', 'PayOut version 1', 'call Submit', '1 stuck', 'Not begun', 'until approval', '1,284 runs');
+  await sees(page, 'main', 'PayOut version 1', 'call Submit', '1 stuck', 'Not started', 'until approval', '1,284 runs');
   await tick(30);
   assert.equal(mock.count('flows'), 1);
   await page.getByRole('link', { name: 'account/acme-007' }).click();
@@ -17,10 +17,10 @@ withMock('runs are counted on request, and lead to the steps of their entity', a
   await page.goto(`${mock.url}#/flows`);
   await sees(page, 'main', '1,284 runs');
   mock.flows = { flows: [], errors: ['cannot count group 3: it has no leader'] };
-  await button('Count again').click();
+  await button('Refresh').click();
   await sees(page, 'main', 'This count is incomplete. Cannot count group 3');
   mock.flows.errors = [];
-  await button('Count again').click();
+  await button('Refresh').click();
   await sees(page, 'main', 'No flow runs');
 });
 

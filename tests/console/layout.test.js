@@ -23,7 +23,7 @@ async function check() {
 
 withMock('each screen is accessible and fits, light and dark, also on a phone', async (mock) => {
   await page.goto(`${mock.url}#token=wrong`);
-  await sees(page, 'main', 'The token was refused.');
+  await sees(page, 'main', 'The token was rejected.');
   await check();
 
   mock.report = withFailingCalls(report({ down: [4] }));
@@ -35,7 +35,7 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await check();
 
   await page.goto(`${mock.url}#/node?id=node-1`);
-  await sees(page, '.charts', 'Processor');
+  await sees(page, '.charts', 'CPU');
   await check();
   await page.goBack();
 
@@ -77,7 +77,7 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   mock.stuck.stuck.push(...manyStuck(30));
   await page.goto(`${mock.url}#/stuck`);
   mock.faults.cluster = problem(503, 'cannot report');
-  await sees(page, 'main', 'release-hold', 'These figures are old.');
+  await sees(page, 'main', 'release-hold', 'These metrics are out of date.');
   await check();
   await page.getByRole('button', { name: 'Discard 31…' }).click();
   await check();
@@ -135,7 +135,7 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   /** @param {RunName} name */
   const openRun = ({ type, id, run }) => page.goto(`${mock.url}#/run?${new URLSearchParams({ type, id, run })}`);
   await openRun(mock.runs[0]);
-  await page.getByRole('button', { name: 'Cancel by force…' }).click();
+  await page.getByRole('button', { name: 'Force cancel…' }).click();
   await showsText('h1', '.facts', '.list code', 'dialog p', 'dialog li');
   await openRun(mock.runs[4]);
   await showsText('.notice.degraded', '.notice.unknown', '.cause', '.input', '.related');

@@ -49,9 +49,9 @@ withMock('failing calls come first with their causes, beside the time of their h
   // No handler has run for these calls.
   mock.report.calls.push({ ...mock.report.calls[0], message: 'bank.Close', calls: 5, failed: 5, causes: { refused: 5 } });
   await tick();
-  await sees(page, '.messages .down', 'account / Deposit 90,000 timed out, 1,800 found no room 25% 6,120 2.1 ms >1 s 6,120 100 µs');
+  await sees(page, '.messages .down', 'account / Deposit 90,000 timed out, 1,800 rejected by overload 25% 6,120 2.1 ms >1 s 6,120 100 µs');
   assert.match(await textOf(page, '.messages tbody p'), /^account \/ Deposit account \/ Balance statement \/ Close statement \/ Render /);
-  await sees(page, '.messages', 'handlers of the last 1 s', '5 refused 100%', 'payout / Submit – – – – 118 5 ms 3');
+  await sees(page, '.messages', 'handlers in the last 1 s', '5 refused 100%', 'payout / Submit – – – – 118 5 ms 3');
 });
 
 withMock('figures are old after three seconds without an answer, and polls do not overlap', async (mock) => {
@@ -63,7 +63,7 @@ withMock('figures are old after three seconds without an answer, and polls do no
   await page.clock.runFor(2900);
   assert.equal(await textOf(page, '.outage'), '');
   await page.clock.runFor(200);
-  await sees(page, 'body', 'These figures are old.', 'Was healthy', 'No answer from node-1');
+  await sees(page, 'body', 'These metrics are out of date.', 'Was healthy', 'No answer from node-1');
   assert.equal(await pending(), 1);
 
   answer();
@@ -102,7 +102,7 @@ withMock('each state of a node and of the cluster has its words', async (mock) =
     await sees(page, 'main', ...texts);
   };
   mock.faults = {};
-  await shows(waiting(), 'Unknown', 'Waits for 2 more founders', 'Nothing has happened yet.');
+  await shows(waiting(), 'Unknown', 'Waiting for 2 more founders', 'Nothing has happened yet.');
   await shows({ ...waiting(), nodes: [] }, 'Unknown');
   const mixed = report({ down: [3, 4], second: 1 });
   mixed.nodes[1].details = null;
@@ -112,7 +112,7 @@ withMock('each state of a node and of the cluster has its words', async (mock) =
   await shows({ ...mixed, backup: { ...backup, state: 'running' } }, 'A backup is running 3 of 21 groups');
   await shows({ ...mixed, backup: { ...backup, state: 'done' } }, 'Last backup 12 h ago 2026-01-15T02-00-00Z on node-2, 3 GiB');
   const failed = { ...backup, state: /** @type {const} */ ('failed'), error: 'cannot write' };
-  await shows({ ...mixed, backup: failed, last_backup: null }, 'A backup on node-1 failed', 'Cannot write.', 'Last backup None is known');
+  await shows({ ...mixed, backup: failed, last_backup: null }, 'A backup on node-1 failed', 'Cannot write.', 'Last backup None recorded');
   await shows({ ...mixed, backup: { ...failed, started_ms: 0 } }, '12 h ago');
   assert.doesNotMatch(await textOf(page, '.outlook'), /failed/);
 });
@@ -125,13 +125,13 @@ withMock('the line of the archive follows the report, and a cluster without an a
   await sees(page, '.outlook', 'Archive No point can be restored yet.');
   mock.report = { ...report({ second: 2 }), archive: null, last_backup: null };
   await tick();
-  await sees(page, '.outlook', 'None is known');
+  await sees(page, '.outlook', 'None recorded');
   assert.doesNotMatch(await textOf(page, '.outlook'), /Archive/);
 });
 
 withMock('each mirror shows its state and its figures, and the text of a sink stays text', async (mock) => {
   await open(mock, 'view');
-  await sees(page, '.mirrors', 'reports Following The copy is complete. Lag 0.3 s Waiting rows 41 Refused rows 0');
+  await sees(page, '.mirrors', 'reports Following The copy is complete. Lag 0.3 s Waiting rows 41 Rejected rows 0');
   const mirrors = [
     mirror({ state: 'failing', cause: 'the sink fails: <img src=x>', lag_ms: 125_000, waiting: 9000 }),
     mirror({ name: 'search', state: 'copying', is_complete: false }),
@@ -141,13 +141,13 @@ withMock('each mirror shows its state and its figures, and the text of a sink st
   mock.report = { ...report({ second: 1 }), mirrors };
   await tick();
   await sees(page, '.mirrors', 'reports Failing The sink fails: <img src=x>. Lag 2 min 5 s Waiting rows 9,000');
-  await sees(page, '.mirrors', 'search Copying The copy has read 1,200 rows.', 'casty mirror refused audit', 'Refused rows 2');
+  await sees(page, '.mirrors', 'search Copying The copy has read 1,200 rows.', 'casty mirror refused audit', 'Rejected rows 2');
   assert.equal(await textOf(page, '.mirrors li:last-child'), 'old Retired An operator has retired it.');
 
   mock.report = { ...report({ second: 2 }), last_backup: null };
   delete mock.report.mirrors;
   await tick();
-  await sees(page, '.outlook', 'None is known');
+  await sees(page, '.outlook', 'None recorded');
   assert.equal(await page.locator('.mirrors').count(), 0);
 });
 

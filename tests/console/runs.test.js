@@ -41,24 +41,24 @@ withMock('each count leads to its runs', async (mock) => {
   }
   assert(mock.requests.includes('runs ?type=account&flow=bank.PayOut&step=approval&state=open&newest_first=true&limit=50'));
   await link('List all runs').click();
-  await sees(page, '.stuck', 'PayOut version 2 pay_out of account/acme-007', 'open bound', 'undoing stuck', 'cancelled 2 steps not undone');
+  await sees(page, '.stuck', 'PayOut version 2 pay_out of account/acme-007', 'running past the point of no return', 'undoing stuck', 'cancelled 2 steps not undone');
 });
 
 withMock('each flow has its rate and its outcomes, which lead to their runs', async (mock) => {
   await open(mock, 'inspect', '#/flows');
-  await sees(page, '.outcomes', 'Travel of account', '9,120 succeeded 311 failed 1 cancelled', '84 a minute', '1 with effects left');
+  await sees(page, '.outcomes', 'Travel of account', '9,120 succeeded 311 failed 1 cancelled', '84 a minute', '1 not fully undone');
   await link('1 cancelled').click();
   await lists(CANCELLED.run);
   await page.goBack();
   mock.faults.outcomes = problem(409, 'cannot read single runs: upgrade all nodes');
-  await button('Count again').click();
+  await button('Refresh').click();
   await sees(page, '.outcomes', 'Incomplete. Cannot read single runs');
 });
 
 withMock('the time line of a run places its steps, and leads to its parent and its children', async (mock) => {
   Object.assign(mock.runs[5], { parent: OPEN, round: 1499, steps: [...mock.runs[5].steps, fanOut()] });
   await open(mock, 'inspect', address(CANCELLED));
-  await sees(page, 'main', 'round 1,500', '3. children refunds 1,200 items, 700 succeeded, 1 left in doubt:', 'partly');
+  await sees(page, 'main', 'round 1,500', '3. children refunds 1,200 items, 700 succeeded, 1 not undone in doubt:', 'partly');
   const starts = await page.locator('.time i').evaluateAll((bars) => bars.map((bar) => bar.getBoundingClientRect().left));
   assert(starts.length === 3 && starts[0] < starts[1] && starts[1] < starts[2], String(starts));
   await link('the runs of account/acme-007').click();
@@ -88,11 +88,11 @@ withMock('the filters are in the address, and the list is read only on request',
   assert.deepEqual(await fields(), ['', 'open,undoing']);
 
   mock.runs = [];
-  await button('Read again').click();
-  await sees(page, 'main', 'No run matches');
+  await button('Refresh').click();
+  await sees(page, 'main', 'No matching runs');
   mock.faults.runs = problem(409, 'cannot read single runs: upgrade all nodes');
   await button('Filter').click();
-  await sees(page, 'main', 'This list is old. Cannot read single runs');
+  await sees(page, 'main', 'This list is out of date. Cannot read single runs');
 });
 
 withMock('the next page begins after the last run, and keeps the filters', async (mock) => {
@@ -151,8 +151,8 @@ withMock('a run is found by its id alone', async (mock) => {
 withMock('the page of a run has its steps and undos, and follows the run', async (mock) => {
   await open(mock, 'inspect', '#/runs');
   await link(OPEN.run).click();
-  await sees(page, 'main', 'Run of Travel', 'Deadline in 2 h', '1. call Book payout/po-1187 Its undo is made if', '13:55:10, took 2 s',
-    '2. attempt hold 2 failures the bank is busy open since 13:55:20, next try in 8 s');
+  await sees(page, 'main', 'Run of Travel', 'Deadline in 2 h', '1. call Book payout/po-1187 Will be undone if', '13:55:10, took 2 s',
+    '2. attempt hold 2 failures the bank is busy running since 13:55:20, next retry in 8 s');
   mock.runs[1].steps = Array.from({ length: 60 }, (_, i) => step(i + 1, 'with', `note-${i + 1}`));
   await tick(3);
   assert.match(await textOf(page, '.list'), /^11\. with note-11 .* 60\. with note-60/);
@@ -160,10 +160,10 @@ withMock('the page of a run has its steps and undos, and follows the run', async
   await sees(page, '.list', '1. with note-1 ');
 
   await page.goto(mock.url + address(UNDOING));
-  await sees(page, 'main', 'This run is stuck. The undo of hold keeps failing.', 'The deadline has passed', 'waits for the undos of later steps',
-    'Its undo is under way. 9 failures the bank refuses the void in doubt', 'Undone at 13:56:40.');
+  await sees(page, 'main', 'This run is stuck. The undo of hold keeps failing.', 'the deadline passed', 'undone after the later steps',
+    'Undo in progress. 9 failures the bank refuses the void in doubt', 'Undone at 13:56:40.');
   await page.goto(mock.url + address(CANCELLED));
-  await sees(page, 'main', 'The cancel is forced.', 'after 4 min', 'Not undone: its undo was skipped', 'Not undone: it has no undo');
+  await sees(page, 'main', 'Cancellation was forced.', 'after 4 min', 'Not undone: its undo was skipped', 'Not undone: it has no undo');
   mock.runs = [];
   await tick(3);
   await sees(page, 'main', 'Not found', 'no longer kept');
@@ -180,23 +180,23 @@ withMock('the cancel of a run needs a confirmation, and is reported as a request
   assert.equal(mock.count('cancel-runs'), 0);
 
   await confirm('Cancel run', `Travel ${OPEN.run} of account/acme-042`, 'undoes its steps');
-  await toasts('The cancel is requested.');
+  await toasts('The cancellation was requested.');
   assert.deepEqual(sent(mock, 'cancel-runs'), [{ runs: [OPEN], force: false }]);
-  await sees(page, 'main', 'State undoing', 'An operator has requested a cancel.');
+  await sees(page, 'main', 'State undoing', 'An operator requested cancellation.');
   assert.equal(await buttons(), '');
 });
 
 withMock('the cancel of a bound run waits, and a forced one names the effects that stay', async (mock) => {
   await open(mock, 'operate', address(BOUND));
-  await confirm('Cancel run', 'step 2 has no undo. So the cancel waits');
-  await toasts('The cancel waits, because the run is bound and goes on.');
-  await sees(page, '.notice', 'The cancel waits, because step 2 has no undo.');
-  assert.equal(await buttons(), 'Cancel by force…');
+  await confirm('Cancel run', 'step 2 has no undo. It will continue');
+  await toasts('The run is past the point of no return and will continue.');
+  await sees(page, '.notice', 'The run is past the point of no return, because step 2 has no undo.');
+  assert.equal(await buttons(), 'Force cancel…');
 
-  await button('Cancel by force…').click();
+  await button('Force cancel…').click();
   assert.equal(await textOf(page, 'dialog li'), '2. attempt charge stays 3. call Mail payout/po-1187 may stay');
-  await button('Cancel by force').click();
-  await toasts('The cancel is requested.');
+  await button('Force cancel').click();
+  await toasts('The cancellation was requested.');
   assert.deepEqual(sent(mock, 'cancel-runs'), [{ runs: [BOUND], force: false }, { runs: [BOUND], force: true }]);
 });
 
@@ -204,22 +204,22 @@ withMock('a run of the older form stops at its next wait, or at once by force', 
   await open(mock, 'operate', address(OLDER));
   await confirm('Cancel run', 'stops at its next wait');
   await sees(page, '.notice', 'The run stops at its next wait.');
-  await confirm('Cancel by force', 'stops at once', '1. call Reserve payout/po-1187 may stay');
-  await sees(page, '.notice', 'The cancel is forced.');
+  await confirm('Force cancel', 'stops at once', '1. call Reserve payout/po-1187 may stay');
+  await sees(page, '.notice', 'Cancellation was forced.');
   assert.equal(await buttons(), '');
 });
 
 withMock('the cancel of a list takes the queued runs first, and only those that its dialog has named', async (mock) => {
   await open(mock, 'operate', '#/runs');
   await button('Cancel 4 runs…').click();
-  await sees(page, 'dialog', 'pay_out of account/acme-007 open', `${BOUND.run} of account/acme-042 open, bound`, QUEUED.run);
+  await sees(page, 'dialog', 'pay_out of account/acme-007 running', `${BOUND.run} of account/acme-042 running, past the point of no return`, QUEUED.run);
   mock.runs[0].state = 'undoing';
   mock.runs.push(run(6, 'queued'));
   await button('Cancel 4 runs').click();
-  await toasts('1 of 4 runs: the cancel is complete. 1 of 4 runs: the cancel is requested. '
-    + '1 of 4 runs: the cancel waits, because the run is bound and goes on. Cannot cancel the run: its outcome is fixed already.');
+  await toasts('1 of 4 runs: the run was cancelled. 1 of 4 runs: the cancellation was requested. '
+    + '1 of 4 runs: the run is past the point of no return and will continue. Cannot cancel the run: its outcome is fixed already.');
   assert.deepEqual(sent(mock, 'cancel-runs'), [{ runs: [QUEUED], force: false }, { runs: [OLDER, OPEN, BOUND], force: false }]);
-  await sees(page, '.stuck', 'bound, cancel requested', runId(6));
+  await sees(page, '.stuck', 'past the point of no return, cancel requested', runId(6));
 });
 
 withMock('the open runs are not cancelled if the request for the queued ones fails', async (mock) => {
@@ -240,22 +240,22 @@ withMock('a skip names the undo that its dialog has shown', async (mock) => {
   await toasts('Cannot skip an undo: the run has come further.');
   await settled();
 
-  await confirm('Skip undo', '2. attempt hold', 'The effect of this step stays');
-  await toasts('The skip of the undo of step 2 is requested.');
+  await confirm('Skip undo', '2. attempt hold', 'This step keeps its effect');
+  await toasts('The run will skip the undo of step 2.');
   assert.deepEqual(sent(mock, 'skip-undo'), [{ ...UNDOING, skip: 2 }, { ...UNDOING, skip: 1 }]);
   await sees(page, '.list', 'its undo was skipped');
   assert.equal(await buttons(), '');
 
   mock.runs[4].skip = 0;
   await tick(3);
-  await confirm('Skip then', 'ends without its then function');
-  await toasts('The skip of the then function is requested.');
+  await confirm('Skip then', 'finishes without its then function');
+  await toasts('The run will skip the then function.');
   await settled();
 
   Object.assign(mock.runs[4], { state: 'open', skip: 5 });
   await tick(3);
   await confirm('Skip answer', 'may have taken effect, and is not undone');
-  await toasts('The skip of the answer is requested.');
+  await toasts('The run will skip the answer.');
 });
 
 withMock('only the role operate gets the actions, and the role view reads no run', async (mock) => {
@@ -306,7 +306,7 @@ withMock('an entity lists its running and recent runs', async (mock) => {
   mock.runs.push(failed);
   mock.entity = { runs: [mock.runs[1], failed].map(summary), has_more_runs: true };
   await open(mock, 'inspect', '#/entities?type=account&id=acme-042');
-  await sees(page, '.related', 'Travel Started 13:55:00, at hold open Refund Started Jan 14 14:00:00, took 42 ms failed');
+  await sees(page, '.related', 'Travel Started 13:55:00, at hold running Refund Started Jan 14 14:00:00, took 42 ms failed');
   assert.equal(mock.count('runs'), 0);
   assert.equal(await link('Open the full list').getAttribute('href'), '#/runs?type=account&id=acme-042');
   await link('Refund').click();

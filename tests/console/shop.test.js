@@ -141,7 +141,7 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
 
   await t.test('a killed node shows without a reload', async (t) => {
     await page.getByRole('link', { name: 'Overview' }).click();
-    await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'Nodes that report 3');
+    await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'Nodes reporting 3');
     await page.evaluate('window.isSameLoad = true');
     const start = performance.now();
     await nodes[2].kill();
@@ -155,10 +155,10 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     await page.reload();
     await sees(page, '.history', 'A node stopped reporting at');
     await page.getByRole('link', { name: 'node-3' }).click();
-    await sees(page, 'main', 'Unreachable since', 'Processor', 'Memory');
+    await sees(page, 'main', 'Unreachable since', 'CPU', 'Memory');
 
     await nodes[0].kill();
-    await sees(page, '.outage', 'These figures are old.');
+    await sees(page, '.outage', 'These metrics are out of date.');
   });
   assert.deepEqual(errors.splice(0), []);
 });

@@ -29,7 +29,7 @@ withMock('a failed run shows its error, its input, its origin and the wait that 
   await sees(page, '.outcome', 'Error "no approval" The run failed after step 2 (until approval) timed out.');
   await sees(page, '.input', '"cents": 12900');
   await sees(page, '.facts', 'Started by the reminder release-hold via Renew', 'Caller bank-app', 'after 22.034 s', 'Trace 4bf92f35');
-  await sees(page, '.age', 'ended 13:55:10, took 12 ms timed out');
+  await sees(page, '.age', 'finished 13:55:10, took 12 ms timed out');
   assert.deepEqual(await page.locator('.time i').evaluateAll((bars) => bars.map((bar) => bar.className)), ['ok', 'degraded']);
 
   await update(mock, {
@@ -58,7 +58,7 @@ withMock('an unfinished run says what it waits for', async (mock) => {
   await update(mock, { steps: [step(1, 'until', 'approval', { ...WAITING, deadline_ms: 2 ** 64 })] });
   assert.doesNotMatch(await textOf(page, 'main'), /times out|ends in/);
   await update(mock, { is_paused: true });
-  await sees(page, 'main', 'State open, paused', 'The flow is paused.');
+  await sees(page, 'main', 'State running, paused', 'The flow is paused.');
 
   mock.report.pauses = [{ type: 'payout', flow: null, since_ms: START_MS }];
   await update(mock, { is_paused: false, skip: 1, steps: [step(1, 'call', 'bank.Book', { ...WAITING, is_paused: true })] });
@@ -77,7 +77,7 @@ withMock('children are loaded once, and again only after progress', async (mock)
 
   Object.assign(parent.steps[0].items ?? {}, { finished: [{ target_type: 'account', target_id: 'acme-009', state: 'refused' }] });
   await tick(3);
-  await sees(page, 'ol', 'refused: the runs of account/acme-009');
+  await sees(page, 'ol', 'rejected: the runs of account/acme-009');
   assert.equal(mock.count('runs'), 2);
   await update(mock, { read_ms: START_MS + 63_000, round: 1, steps: [] });
   assert.equal(mock.count('runs'), 2);

@@ -15,7 +15,7 @@ withMock('a discard needs a confirmation, and hits its item also after the list 
   await sees(page, '.stuck', 'account/acme-042 to payout/po-1187', '2 later posts wait', '14 failures', 'release-hold');
   await tabTo(`retry ${POST.key}`);
   await page.keyboard.press('Enter');
-  await sees(page, '.toast', '1 post will be tried again now.');
+  await sees(page, '.toast', '1 post will be retried now.');
 
   await tabTo(`discard ${REMINDER.key}`);
   await page.keyboard.press('Enter');
@@ -93,7 +93,7 @@ withMock('a request has at most 1,000 keys', async (mock) => {
   mock.stuck.stuck = manyStuck(1200);
   await open(mock, 'operate', '#/stuck');
   await button('Retry all 1,200').click();
-  await sees(page, '.toast', '1,200 posts will be tried again now.');
+  await sees(page, '.toast', '1,200 posts will be retried now.');
   assert.deepEqual(sentKeys(mock, 'retry').map((keys) => keys.length), [1000, 200]);
   await button('Discard 1,000…').click();
   await sees(page, 'dialog > p', 'Repeat the discard for the other 200.');
@@ -127,5 +127,5 @@ withMock('a refusal, an incomplete list and an empty list have their words', asy
   await sees(page, 'main', 'Nothing is stuck');
   mock.faults.stuck = problem(503, 'cannot list: too many requests');
   await tick(5);
-  await sees(page, 'main', 'This list is old.');
+  await sees(page, 'main', 'This list is out of date.');
 });

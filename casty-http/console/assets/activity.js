@@ -9,7 +9,7 @@ import { state } from './store.js';
 /** @typedef {{ type: string, message: string, calls?: Calls, runs?: number, slow?: number | null, panics?: number }} Row */
 
 /** @type {Record<string, string>} */
-const CAUSES = { timeout: 'timed out', overloaded: 'found no room', unknown: 'with an unknown outcome' };
+const CAUSES = { timeout: 'timed out', overloaded: 'rejected by overload', unknown: 'with an unknown outcome' };
 
 /** @param {Calls} calls */
 const share = ({ failed, calls }) => (failed < calls / 1000 ? '<0.1%' : percent((100 * failed) / calls));
@@ -48,7 +48,7 @@ export function messages(report) {
   const failing = report.calls.filter((calls) => calls.is_failing).length;
   const [shown, more] = firstOf(rows.sort(worstFirst), Math.max(7, failing), 'messages');
   const allPanics = sum(report.handlers.map((handler) => handler.panics));
-  const period = seconds >= 55 ? '' : seconds ? `, handlers of the last ${Math.round(seconds)} s` : ', handlers since the start';
+  const period = seconds >= 55 ? '' : seconds ? `, handlers in the last ${Math.round(seconds)} s` : ', handlers since the start';
   const time = (/** @type {number | null | undefined} */ us) => us && `${us === report.bucket_bounds_us.at(-1) ? '>' : ''}${latency(us)}`;
   /** @param {string} unit @param {unknown} text */
   const cell = (unit, text, style = '') => html`<td class="n ${text ? style : 'dim blank'}" data-unit=${unit}>${text || '–'}</td>`;
@@ -56,8 +56,8 @@ export function messages(report) {
     <section class="card messages">
       ${head(
         'Messages',
-        `Calls of the last minute${period}`,
-        allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in all</span>` : nothing,
+        `Calls in the last minute${period}`,
+        allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in total</span>` : nothing,
       )}
       ${
         rows.length
@@ -89,7 +89,7 @@ export function messages(report) {
           )}
           </tbody>
         </table>${more}
-        <p class="none">The time of a caller includes the mailbox and the commit. Reminders and posts count only as handled.</p>`
+        <p class="none">Caller latency includes the mailbox and the commit. Reminders and posts count only as handled.</p>`
           : html`<p class="none">No handler has run yet.</p>`
       }
     </section>`;

@@ -18,7 +18,7 @@ export class Problem extends Error {
 
   /** @param {unknown} error */
   static from(error) {
-    return error instanceof Problem ? error : new Problem(0, 'cannot read the answer of the node; reload the page');
+    return error instanceof Problem ? error : new Problem(0, 'cannot read the response; reload the page');
   }
 }
 
@@ -30,7 +30,7 @@ export class Problem extends Error {
 export async function request(path, { body, abort = new AbortController(), timeoutMs = 15_000 }) {
   const headers = new Headers(body && { 'Content-Type': 'application/json' });
   const secret = token.get();
-  if (secret && /[^ -~]/.test(secret)) throw new Problem(401, 'a token has only ASCII characters');
+  if (secret && /[^ -~]/.test(secret)) throw new Problem(401, 'a token may contain only ASCII characters');
   if (secret) headers.set('Authorization', `Bearer ${secret}`);
   const timer = setTimeout(() => abort.abort(), timeoutMs);
   let response, text;
@@ -39,7 +39,7 @@ export async function request(path, { body, abort = new AbortController(), timeo
     response = await fetch(`api/v1/${path}`, { headers, signal: abort.signal, cache: 'no-store', ...post });
     text = await response.text();
   } catch {
-    throw new Problem(0, 'cannot reach the node; check that it runs, or open the console of another node');
+    throw new Problem(0, 'cannot reach the node; check that it is running, or open the console of another node');
   } finally {
     clearTimeout(timer);
   }

@@ -2,14 +2,14 @@
 
 import { Problem, request } from './admin.js';
 import { affected, ask } from './dialog.js';
-import { isOlderForm, numberedStep, runLabel } from './flows.js';
+import { isOlderForm, label, numberedStep, runLabel } from './flows.js';
 import { number, plural, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { hasRole, run, runs, toast } from './store.js';
 
 const REQUEST_MS = 120_000;
 const RESULT_MS = 12_000;
-const UNDOES = 'A cancelled run undoes its steps, the last one first.';
+const UNDOES = 'A cancelled run undoes its steps in reverse order.';
 const OLDER = html`A run of a <code>#[message(flow)]</code> stops at its next wait.`;
 const FINAL = html`<b>You cannot take this back.</b>`;
 
@@ -34,11 +34,12 @@ const button = (yes, title, text, act) =>
 export function cancelAll(list) {
   const all = list.runs.filter(mayBeCancelled);
   if (!hasRole('operate') || !all.length) return nothing;
-  const line = (/** @type {RunSummary} */ of) => html`${named(of)} <span class="dim">${of.state}${of.is_bound ? ', bound' : ''}</span>`;
+  const line = (/** @type {RunSummary} */ of) =>
+    html`${named(of)} <span class="dim">${label(of.state)}${of.is_bound ? ', past the point of no return' : ''}</span>`;
   const text = () => html`
     ${affected('The runs to cancel', all.map(line))}
-    ${list.has_more ? html`<p>The runs on other pages are not cancelled, so queued ones may get their turn.</p>` : nothing}
-    <p>${UNDOES} A bound run goes on to its end. ${all.some((of) => isOlderForm(of.run)) ? OLDER : nothing} ${FINAL}</p>`;
+    ${list.has_more ? html`<p>The runs on other pages are not cancelled, so queued ones may start.</p>` : nothing}
+    <p>${UNDOES} A run that is past the point of no return continues. ${all.some((of) => isOlderForm(of.run)) ? OLDER : nothing} ${FINAL}</p>`;
   const count = plural(all.length, 'run');
   return button(`Cancel ${count}`, `Cancel ${all.length > 1 ? `these ${count}` : 'this run'}?`, text, () => cancel(all, false));
 }
@@ -58,8 +59,8 @@ export function runActions(read) {
 function cancelButton(read) {
   const result =
     read.bound_by === null
-      ? `${UNDOES} If a step without an undo takes effect first, the run goes on to its end.`
-      : `The run is bound, because step ${read.bound_by} has no undo. So the cancel waits, and the run goes on to its end.`;
+      ? `${UNDOES} If a step without an undo takes effect first, the run continues.`
+      : `The run is past the point of no return, because step ${read.bound_by} has no undo. It will continue unless you force it to stop.`;
   const text = () => html`<p>${named(read)}</p><p>${isOlderForm(read.run) ? OLDER : result} ${FINAL}</p>`;
   return button('Cancel run', 'Cancel this run?', text, () => cancel([read], false));
 }
@@ -74,10 +75,10 @@ function forceButton(read) {
     html`${effect(step)} <span class="dim">${step.number === read.bound_by ? 'stays' : 'may stay'}</span>`;
   const text = () => html`
     <p>${named(read)}</p>
-    <p>The run ${isOlderForm(read.run) ? 'stops at once' : 'begins no further step'}, and makes the undos that it has.
-      The effect of each step without an undo stays. ${FINAL}</p>
-    ${left.length ? affected('The effects that stay', left.map(line)) : nothing}`;
-  return button('Cancel by force', 'Cancel this run by force?', text, () => cancel([read], true));
+    <p>The run ${isOlderForm(read.run) ? 'stops at once' : 'starts no more steps'}, and undoes the steps that it can.
+      Steps without an undo keep their effects. ${FINAL}</p>
+    ${left.length ? affected('Effects that remain', left.map(line)) : nothing}`;
+  return button('Force cancel', 'Force this run to stop?', text, () => cancel([read], true));
 }
 
 /** @param {RunDetails} read */
@@ -86,11 +87,11 @@ function skipButton(read) {
   const text = () => html`
     <p>${named(read)}</p>
     ${pauseHint(read)}
-    ${step && affected('The effect that stays', [effect(step)])}
+    ${step && affected('Effect that remains', [effect(step)])}
     <p>${
       step
-        ? 'The effect of this step stays, unless an undo that is under way still succeeds. The run goes on with the undos of earlier steps.'
-        : html`The run ends without its <code>then</code> function, so the changes of that function are not made.`
+        ? 'This step keeps its effect, unless an undo in progress still succeeds. The run then undoes the earlier steps.'
+        : html`The run finishes without its <code>then</code> function, so that function changes nothing.`
     } ${FINAL}</p>`;
   const act = () => skip(read, step ? `the undo of step ${step.number}` : 'the then function');
   return step ? button('Skip undo', 'Skip this undo?', text, act) : button('Skip then', 'Skip the then function?', text, act);
@@ -99,14 +100,14 @@ function skipButton(read) {
 /** An open run skips the answer to its last step, or all undos if it needs its deleted entity. @param {RunDetails} read */
 function skipAnswerButton(read) {
   if (read.cancel?.waits) {
-    const all = () => html`<p>${named(read)}</p><p>The run makes no further step and no undo, so all its effects stay. ${FINAL}</p>`;
-    return button('Skip all undos', 'End this run without its undos?', all, () => skip(read, 'all undos'));
+    const all = () => html`<p>${named(read)}</p><p>The run stops without undoing anything, so all its effects remain. ${FINAL}</p>`;
+    return button('Skip all undos', 'Stop this run without its undos?', all, () => skip(read, 'all undos'));
   }
   const text = () => html`
     <p>${named(read)}</p>
     ${pauseHint(read)}
-    ${affected('The effect that may stay', read.steps.slice(-1).map(effect))}
-    <p>What has no answer may have taken effect, and is not undone. The run goes on with the undos of earlier steps. ${FINAL}</p>`;
+    ${affected('Effect that may remain', read.steps.slice(-1).map(effect))}
+    <p>An unanswered call may have taken effect, and is not undone. The run then undoes the earlier steps. ${FINAL}</p>`;
   return button('Skip answer', 'Stop waiting for this answer?', text, () => skip(read, 'the answer'));
 }
 
@@ -115,7 +116,7 @@ const nameOf = (of) => ({ type: of.type, id: of.id, run: of.run });
 
 /** @param {(RunName & { state: RunState })[]} all A page, which fits into one request. @param {boolean} force */
 async function cancel(all, force) {
-  toast(`Requesting the cancel of ${plural(all.length, 'run')}…`, REQUEST_MS);
+  toast(`Cancelling ${plural(all.length, 'run')}…`, REQUEST_MS);
   const done = [];
   const errors = [];
   try {
@@ -140,18 +141,18 @@ async function cancel(all, force) {
 
 /** Says what a cancel has achieved so far. @param {RunDetails} after */
 function resultOf(after) {
-  if (after.state === 'cancelled') return 'the cancel is complete';
-  if (after.ended_ms !== null) return 'the cancel came too late';
-  if (after.cancel?.waits) return 'the cancel waits, because the run is bound and goes on';
-  return 'the cancel is requested';
+  if (after.state === 'cancelled') return 'the run was cancelled';
+  if (after.ended_ms !== null) return 'the cancellation came too late';
+  if (after.cancel?.waits) return 'the run is past the point of no return and will continue';
+  return 'the cancellation was requested';
 }
 
 /** @param {RunDetails} read @param {string} what */
 async function skip(read, what) {
-  toast(`Requesting the skip of ${what}…`, REQUEST_MS);
+  toast(`Skipping ${what}…`, REQUEST_MS);
   try {
     await request('skip-undo', { body: { ...nameOf(read), skip: read.skip }, timeoutMs: REQUEST_MS });
-    finish(`The skip of ${what} is requested.`);
+    finish(`The run will skip ${what}.`);
   } catch (error) {
     finish(sentence(reason(error)));
   }
@@ -160,7 +161,7 @@ async function skip(read, what) {
 /** @param {unknown} error */
 function reason(error) {
   const { status, message } = Problem.from(error);
-  return status ? message : 'The node did not answer, and may still go on. Check the state of each run.';
+  return status ? message : 'The node did not answer, but may still be working. Check the state of each run.';
 }
 
 /** @param {string} result */

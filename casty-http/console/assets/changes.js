@@ -8,15 +8,15 @@ const moment = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: '
 
 const OUTCOMES = {
   done: '',
-  partial: ' Only a part of the request is done.',
-  failed: ' The request has stopped early.',
+  partial: ' The request only partly succeeded.',
+  failed: ' The request stopped early.',
   unknown: ' The outcome of the request is not known.',
 };
 
 /** @param {AuditEntry} entry */
 function effect({ entities: [own] }) {
   // Only a recovery is listed without an entity.
-  if (!own) return 'It may have set back this entity, and this list.';
+  if (!own) return 'This entity and its audit log may have been restored.';
   const fields = own.fields.length ? `: ${own.fields.join(', ')}` : '';
   const among = own.count > 1 ? `, among ${number(own.count)}` : '';
   return `${own.is_certain ? 'Changed' : 'May have changed'} this entity${among}${fields}.`;
@@ -25,9 +25,9 @@ function effect({ entities: [own] }) {
 /** @param {AuditList} list */
 export function changes({ entries, next, keep_ms: keep, dropped_until_ms: dropped, is_current: isCurrent }) {
   const gaps = [
-    !keep && 'The cluster keeps no audit record below level 3. The logs of the nodes have the changes.',
+    !keep && 'The cluster keeps no audit log before cluster version 3. See the node logs instead.',
     keep && !isCurrent && 'The newest changes may be missing: the leader of the meta group has not confirmed this list.',
-    dropped && `Changes until ${moment.format(dropped)} may be missing: the record was full.`,
+    dropped && `Changes until ${moment.format(dropped)} may be missing: the audit log was full.`,
     next && html`<code>casty audit</code> lists the earlier ones.`,
   ].filter(Boolean);
   return html`
@@ -43,6 +43,6 @@ export function changes({ entries, next, keep_ms: keep, dropped_until_ms: droppe
       )}
       </ol>
       ${gaps.map((gap) => html`<p class="none">${gap}</p>`)}
-      ${entries.length || gaps.length ? nothing : html`<p class="none">No change is recorded.</p>`}
+      ${entries.length || gaps.length ? nothing : html`<p class="none">No changes recorded.</p>`}
     </section>`;
 }

@@ -36,18 +36,18 @@ export const SERIES = {
     note: (all) => `${number(total(all, 'failed'))} of ${plural(total(all, 'calls'), 'call')}`,
   },
   callTime: { title: 'Call time, p99', of: (it) => it.call_p99_us, format: latency },
-  nodes: { title: 'Nodes that report', of: (it) => it.nodes, note: (all) => `Lowest: ${Math.min(...all.map((it) => it.nodes))}` },
+  nodes: { title: 'Nodes reporting', of: (it) => it.nodes, note: (all) => `Lowest: ${Math.min(...all.map((it) => it.nodes))}` },
   handled: { title: 'Handled messages', of: (it, seconds) => it.handled / seconds, unit: '/s' },
   unknown: {
     title: 'Unknown outcomes',
     of: (it, seconds) => it.unknown_outcomes / seconds,
     unit: '/s',
     isFault: true,
-    note: (all) => `${number(total(all, 'unknown_outcomes'))} in all, ${plural(total(all, 'repeated'), 'call')} repeated`,
+    note: (all) => `${number(total(all, 'unknown_outcomes'))} in total, ${plural(total(all, 'repeated'), 'call')} retried`,
   },
   commitTime: { title: 'Commit time, p99', of: (it) => it.commit_p99_us, format: latency },
   entities: { title: 'Entities in memory', of: (it) => it.entities },
-  processor: { title: 'Processor', of: (it) => it.processor_percent, format: percent },
+  processor: { title: 'CPU', of: (it) => it.processor_percent, format: percent },
   memory: { title: 'Memory', of: (it) => it.memory_bytes, format: bytes },
   disk: { title: 'Disk used', of: (it) => it.disk_used_bytes, format: bytes },
   syncTime: { title: 'Sync time, p99', of: (it) => it.sync_p99_us, format: latency },
@@ -70,10 +70,10 @@ export function charts(end, series) {
 
   const last = all.at(-1);
   const loss = losses.at(-1);
-  let note = at ? `Figures at ${clock(at.time_ms)}` : '';
+  let note = at ? `Metrics at ${clock(at.time_ms)}` : '';
   if (pointedMs !== null && !at) note = `No sample at ${clock(pointedMs)}`;
   if (pointedMs === null && last && end - last.time_ms > 3 * period) note = `The last sample is from ${clock(last.time_ms)}`;
-  const none = value ? 'There are no samples of this time.' : 'Loading…';
+  const none = value ? 'No samples in this period.' : 'Loading…';
   return html`
     <section class="card history">
       ${head(
@@ -87,7 +87,7 @@ export function charts(end, series) {
         )}
         </div>`,
       )}
-      ${error && !state.isOld ? html`<p class="none error" role="alert">The charts get no new samples: ${error.message}.</p>` : nothing}
+      ${error && !state.isOld ? html`<p class="none error" role="alert">The charts are not updating: ${error.message}.</p>` : nothing}
       ${
         samples.length
           ? html`<div class="charts">${series.map((one) => plot(one, frame))}</div>`
@@ -135,7 +135,7 @@ function plot(series, { samples, period, start, end, step, at, losses }) {
     <div class="chart ${isFault && highest ? 'unavailable' : ''}">
       <h3>${title}</h3>
       <p class="figure">${figure === null ? '–' : html`${format(figure)}<small>${unit}</small>`}</p>
-      <p class="dim">${series.note?.(samples) ?? (peak?.value ? `Highest: ${format(highest)} at ${clock(peak.time).slice(0, 5)}` : 'None in this time')}</p>
+      <p class="dim">${series.note?.(samples) ?? (peak?.value ? `Highest: ${format(highest)} at ${clock(peak.time).slice(0, 5)}` : 'None in this period')}</p>
       <div class="plot" aria-hidden="true">
         <p class="scale">${peak ? [format(top), format(top / 2), 0].map((label) => html`<span>${label}</span>`) : nothing}</p>
         <svg viewBox="0 0 100 100" preserveAspectRatio="none" @pointermove=${point} @pointerleave=${() => changed({ pointedMs: null })}>

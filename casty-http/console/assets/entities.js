@@ -38,7 +38,7 @@ export function entities(report) {
         ${more}
         <form class="find" @submit=${onSubmit((text) => submit(type, text))}>
           ${icon('search')}
-          <input aria-label="Start of the id" placeholder="Id starts with…" autocomplete="off" spellcheck="false"
+          <input aria-label="Id prefix" placeholder="Id starts with…" autocomplete="off" spellcheck="false"
             .value=${prefix ?? ''} @input=${search}>
         </form>
         ${list(type)}
@@ -73,7 +73,7 @@ function submit(type, id) {
 /** @param {string} type */
 function list(type) {
   const { id: current, prefix, after } = route();
-  if (ids.error) return html`<p class="hint" role="alert">${prose(sentence(ids.error.message))} Enter a whole id to open it.</p>`;
+  if (ids.error) return html`<p class="hint" role="alert">${prose(sentence(ids.error.message))} Enter a full id to open it.</p>`;
   if (!ids.value) return html`<p class="hint">Loading…</p>`;
   const { ids: page, next } = ids.value;
   const link = (/** @type {string | null} */ from) => entitiesLink({ type, id: current, prefix, after: from });

@@ -41,7 +41,7 @@ export function entityView(report, type, id) {
     ${
       error?.status === 404
         ? withoutState(error, { type, id }, report.time_ms)
-        : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)
+        : failure(value ? `This state is out of date. It was read at ${clock(value.read_ms)}.` : 'The page could not be loaded.', error)
     }
     ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
@@ -108,7 +108,7 @@ function details(report, read) {
     </dl>
     ${stuckNotices(read.stuck, false, report.time_ms)}
     ${stuckNotices(read.stuck_incoming, true, report.time_ms)}
-    ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
+    ${read.error && notice('degraded', 'The values could not be loaded.', prose(sentence(read.error)))}
     ${oldestRun.value && delayNotice(oldestRun.value)}
     ${read.runs?.length ? recentRuns({ runs: read.runs, has_more: !!read.has_more_runs }, { type, id }, read.read_ms) : nothing}
     <div class="columns">
@@ -149,9 +149,9 @@ function now({ live }) {
           live.handler
             ? html`<code class="cut" title=${live.handler.message}>${unqualified(live.handler.message)}</code>
           <span class="end">running${time}</span>`
-            : 'No handler runs'
+            : 'No handler is running'
         }</li>
-        <li>${live.waiting ? plural(live.waiting, 'request') : 'No request'} ${live.waiting > 1 ? 'wait' : 'waits'}</li>`
+        <li>${live.waiting ? plural(live.waiting, 'request') : 'No requests'} waiting</li>`
           : html`<li class="dim">The next message starts it.</li>`
       }
       </ul>

@@ -10,7 +10,7 @@ import { flows, hasRole, outcomes } from './store.js';
 const FOREVER_MS = 25 * 365 * 86_400_000;
 
 /** @type {Record<string, string>} */
-const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps', queued: 'Queued', undoing: 'Undoing' };
+const PLACES = { planned: 'Not started', due: 'Between steps', other: 'Other steps', queued: 'Queued', undoing: 'Undoing' };
 
 /** @type {Record<RunState, Status>} */
 const TONES = { queued: 'unknown', open: 'unknown', undoing: 'degraded', succeeded: 'ok', failed: 'unavailable', cancelled: 'unknown' };
@@ -39,8 +39,14 @@ export const flowName = ({ flow, version }) =>
 /** @param {RunName} name */
 export const runLabel = ({ run }) => html`<code>${run}</code>`;
 
+/** @type {Record<string, string>} */
+const LABELS = { open: 'running', ended: 'finished', refused: 'rejected', cut: 'interrupted', partly: 'partly done', left: 'not undone' };
+
+/** Names the state of a run, a step or an item. @param {string} state */
+export const label = (state) => LABELS[state] ?? state;
+
 /** @param {RunState} state */
-export const runState = (state) => html`<span class="pill ${TONES[state]}">${state}</span>`;
+export const runState = (state) => html`<span class="pill ${TONES[state]}">${label(state)}</span>`;
 
 /** @param {FlowCount} count */
 function countLink({ type, flow, version, kind, step: name, runs: count }) {
@@ -54,8 +60,8 @@ function countLink({ type, flow, version, kind, step: name, runs: count }) {
 /** @param {Cluster} report */
 export const flowCounts = (report) => html`
   <div class="title"><h1>Flows</h1>
-    ${hasRole('inspect') ? html`<a class="button" href="#/runs">List all runs</a> <button class="button" @click=${countAgain}>Count again</button>` : nothing}</div>
-  <p class="lede">The runs of each flow, by the step at which they wait. Keep an old version until it has no run.</p>
+    ${hasRole('inspect') ? html`<a class="button" href="#/runs">List all runs</a> <button class="button" @click=${countAgain}>Refresh</button>` : nothing}</div>
+  <p class="lede">The runs of each flow, grouped by their current step. Keep an old version until it has no runs.</p>
   ${hasRole('inspect') ? [list(report.time_ms), ended(report.time_ms)] : roleTooLow('flows')}`;
 
 function countAgain() {
@@ -71,7 +77,7 @@ function ended(now) {
   const [shown, more] = firstOf(value?.outcomes ?? [], 50, 'flows');
   return html`
     <section class="card stuck outcomes">
-      ${head('Outcomes', why ? `Incomplete. ${sentence(why)}` : 'Of the ended runs that are kept')}
+      ${head('Outcomes', why ? `Incomplete. ${sentence(why)}` : 'Finished runs that have not expired')}
       <ul class="list">${shown.map((count) => outcomeRow(count, now))}</ul>${more}
     </section>`;
 }
@@ -92,17 +98,17 @@ function outcomeRow(count, now) {
         <p>${states.map(link)}</p>
       </div>
       <p class="age"><b>${number(count.last_minute)}</b> a minute<br>
-        <small class="error">${count.with_left ? `${number(count.with_left)} with effects left` : nothing}</small></p>
+        <small class="error">${count.with_left ? `${number(count.with_left)} not fully undone` : nothing}</small></p>
     </li>`;
 }
 
 /** @param {number} now */
 function list(now) {
   const { value, error } = flows;
-  if (!value) return failure('The count is missing.', error) ?? html`<p class="hint">Counting…</p>`;
+  if (!value) return failure('The count could not be loaded.', error) ?? html`<p class="hint">Counting…</p>`;
   const [shown, more] = firstOf(value.flows, 50, 'steps');
   return html`
-    ${failure('This count is old.', error)}
+    ${failure('This count is out of date.', error)}
     ${value.errors.length ? notice('degraded', 'This count is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
     ${
       shown.length
@@ -112,7 +118,7 @@ function list(now) {
       </section>`
         : error || value.errors.length
           ? nothing
-          : empty('ok', 'No flow runs', 'No flow has begun or is planned.')
+          : empty('ok', 'No flow runs', 'No flow is running or scheduled.')
     }`;
 }
 
@@ -137,7 +143,7 @@ export function runs({ type, id, flows: all, read_ms: now }) {
   const [shown, more] = firstOf(all, 3, 'flows');
   /** @param {Step} of */
   const state = ({ state: word, since_ms: since, deadline_ms: deadline }) =>
-    since === null ? word : timeLeft(deadline, now) ? `${timeLeft(deadline, now)} left` : `open for ${duration(now - since)}`;
+    since === null ? label(word) : timeLeft(deadline, now) ? `${timeLeft(deadline, now)} left` : `running for ${duration(now - since)}`;
   return html`${shown.map(
     (run) => html`
     <section class="card">

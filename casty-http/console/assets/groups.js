@@ -14,7 +14,7 @@ export const groupTitle = ({ kind, id }) => (kind === 'meta' ? 'Meta group' : `G
 const PROBLEMS = [
   ['No majority', 'unavailable', (group) => group.spare < 0],
   ['No leader', 'unavailable', (group) => group.leader === null],
-  ['Lacks a replica', 'degraded', (group) => group.replicas.some((replica) => replica.state === 'unreachable')],
+  ['Missing a replica', 'degraded', (group) => group.replicas.some((replica) => replica.state === 'unreachable')],
   ['Catching up', 'degraded', (group) => group.replicas.some((replica) => replica.state === 'behind')],
   ['Moving', 'unknown', (group) => group.is_moving],
 ];

@@ -40,7 +40,7 @@ function row(mirror) {
 function note({ name, cause, refused, copied, is_complete: isComplete }) {
   if (cause) return sentence(cause[0].toUpperCase() + cause.slice(1));
   if (!isComplete) return `The copy has read ${plural(copied, 'row')}.`;
-  return refused ? `\`casty mirror refused ${name}\` lists the refused rows.` : 'The copy is complete.';
+  return refused ? `\`casty mirror refused ${name}\` lists the rejected rows.` : 'The copy is complete.';
 }
 
 /** @param {Mirror} mirror */
@@ -48,5 +48,5 @@ const figures = ({ lag_ms: lag, waiting, refused }) => html`
   <dl>
     <div><dt>Lag</dt> <dd>${lag < 10_000 ? `${number(lag / 1000)} s` : duration(lag)}</dd></div>
     <div><dt>Waiting rows</dt> <dd>${number(waiting)}</dd></div>
-    <div><dt>Refused rows</dt> <dd class=${refused ? 'error' : ''}>${number(refused)}</dd></div>
+    <div><dt>Rejected rows</dt> <dd class=${refused ? 'error' : ''}>${number(refused)}</dd></div>
   </dl>`;

@@ -20,7 +20,7 @@ export function nodeView(report) {
     ${
       node
         ? summary(node, report.time_ms)
-        : notice('unknown', 'The cluster has no node of this name.', 'The charts of a node that has left stay for an hour.')
+        : notice('unknown', 'The cluster has no node with this name.', 'Charts are kept for an hour after a node leaves.')
     }
     ${charts(report.time_ms, [
       { ...processor, unit: cores ? ` of ${number(cores * 100)}% (${plural(cores, 'core')})` : ' of one core' },
@@ -52,7 +52,7 @@ function summary(
         : nothing
     }
     ${state === 'leaving' ? notice('degraded', 'Leaving.', 'Other nodes take over its replicas.') : nothing}
-    ${details?.waits_for && notice('degraded', 'Starting.', prose(`It waits for ${details.waits_for}.`))}
+    ${details?.waits_for && notice('degraded', 'Starting.', prose(`It is waiting for ${details.waits_for}.`))}
     <dl class="facts">
       ${fact('Address', address ?? '–')}
       ${zone && fact('Zone', zone)}
@@ -83,7 +83,7 @@ function program(report, { program: own, details }) {
       ${head(
         'Program',
         [own?.id, details && `casty ${details.release}`].filter(Boolean).join(', '),
-        own && differing ? html`<span class="end">${plural(differing, 'node')} with another program</span>` : nothing,
+        own && differing ? html`<span class="end">${plural(differing, 'node')} with a different program</span>` : nothing,
       )}
       <ul class="list">${shown.map(
         ([type, version]) => html`
@@ -103,7 +103,7 @@ function replicas(report, id) {
   );
   return html`
     <section class="card">
-      ${head('Replicas', all.length ? 'The weakest groups first' : 'None')}
+      ${head('Replicas', all.length ? 'Groups most at risk first' : 'None')}
       <ul class="list">${shown.map(
         ({ group, state }) => html`
         <li>${swatch(state)}${groupTitle(group)}

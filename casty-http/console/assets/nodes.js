@@ -62,7 +62,7 @@ export function nodes(report) {
       ${
         isMatrix
           ? head('Nodes and groups', 'M is the meta group', legend)
-          : head('Nodes', isLong ? `${report.nodes.length} in all, problems first` : '', [legend, isLong ? search : nothing])
+          : head('Nodes', isLong ? `${report.nodes.length} in total, problems first` : '', [legend, isLong ? search : nothing])
       }
       <div role="table" aria-label="Nodes">
         <div class="row titles" role="row">
@@ -165,7 +165,7 @@ function cells(report, replicas, stopped) {
 function figures(report, node) {
   const { details } = node;
   if (!details || details.waits_for) {
-    const text = details ? prose(`Waits for ${details.waits_for}`) : 'No details: slow, or an older release';
+    const text = details ? prose(`Waiting for ${details.waits_for}`) : 'No details: slow, or an older release';
     return html`<div role="cell" class="lack" aria-colspan="3">${text}</div>`;
   }
   const before = baseline(state.recent, node.id)?.nodes.find(({ id }) => id === node.id)?.details;

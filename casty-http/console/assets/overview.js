@@ -94,4 +94,4 @@ const lastBackup = ({ last_backup: last, time_ms: now }) =>
         `${duration(now - last.time_ms)} ago`,
         html`<small><code>${last.name}</code> on ${last.node}, ${bytes(last.bytes)}</small>`,
       )
-    : line('Last backup', 'None is known');
+    : line('Last backup', 'None recorded');

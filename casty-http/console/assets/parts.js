@@ -83,7 +83,7 @@ export const pauses = (report, only) =>
     .map(({ type, flow, since_ms: since }) =>
       notice(
         'degraded',
-        `The ${flow ? `flow ${flow}` : 'background work'} of ${type} is paused since ${clock(since, report.time_ms)}.`,
+        `The ${flow ? `flow ${flow}` : 'background work'} of ${type} has been paused since ${clock(since, report.time_ms)}.`,
         html`To continue, run <code>casty resume ${quote(type)}${flow && ` ${quote(flow)}`}</code>.`,
       ),
     );
@@ -139,7 +139,7 @@ export async function copy(text, done) {
     document.addEventListener('copy', put);
     const isCopied = document.execCommand('copy');
     document.removeEventListener('copy', put);
-    if (!isCopied) return toast('Cannot copy: the browser refuses; select the text instead.');
+    if (!isCopied) return toast('Cannot copy: the browser denied access; select the text instead.');
   }
   toast(done);
 }

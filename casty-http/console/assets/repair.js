@@ -12,9 +12,9 @@ import { changed, entity, hasRole, stuck, toast } from './store.js';
 const KEYS_MAX = 1000;
 const REPAIR_MS = 120_000;
 const DISCARDS = {
-  post: 'A discarded post is removed, and the next one of its queue follows.',
-  reminder: 'A discarded reminder is removed, also if it repeats.',
-  flow: 'A discarded flow is removed without its undos, so the calls that it has made stand.',
+  post: 'A discarded post is removed, and the next one in its queue is delivered.',
+  reminder: 'A discarded reminder is removed, even if it repeats.',
+  flow: 'A discarded flow is removed without its undos, so its calls keep their effects.',
 };
 
 /** @param {Stuck} item */
@@ -57,10 +57,10 @@ async function act(action, items) {
     }
   } catch (error) {
     const { status, message } = Problem.from(error);
-    errors.unshift(status ? message : 'The node did not answer, and may still go on. Check what is still listed.');
+    errors.unshift(status ? message : 'The node did not answer, but may still be working. Check what is still listed.');
   }
   const count = done < items.length ? `${number(done)} of ${all}` : all;
-  const result = done ? `${count} ${action === 'retry' ? 'will be tried again now' : 'discarded'}. ` : '';
+  const result = done ? `${count} ${action === 'retry' ? 'will be retried now' : 'discarded'}. ` : '';
   toast(result + (errors.length ? sentence(errors[0]) : ''));
   stuck.refresh();
   entity.refresh();
@@ -80,7 +80,7 @@ async function confirmDiscard(all, opener) {
     text: () => html`
       ${affected('The work to discard', items.map(line))}
       ${rest ? html`<p>These are the oldest ones. Repeat the discard for the other ${number(rest)}.</p>` : nothing}
-      <p>${DISCARDS[kind]} An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>`,
+      <p>${DISCARDS[kind]} An attempt in progress may still succeed. <b>You cannot undo this.</b></p>`,
     no: 'Cancel',
     yes: 'Discard',
     act: () => act('discard', items),

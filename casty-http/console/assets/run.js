@@ -1,7 +1,7 @@
 // One run of a flow: its state, its cancel, and its steps with their undos.
 
 import { runActions } from './cancel.js';
-import { isOlderForm, numberedStep, runLabel, runState, timeLeft } from './flows.js';
+import { isOlderForm, label, numberedStep, runLabel, runState, timeLeft } from './flows.js';
 import { clock, duration, elapsed, number, plural, sentence, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, roleTooLow } from './parts.js';
@@ -11,19 +11,19 @@ import { startedBy, startedRuns, story } from './story.js';
 /** @import { RunWithValues } from './json.js' */
 
 const CAUSES = {
-  program: 'The program has requested a cancel.',
-  operator: 'An operator has requested a cancel.',
-  deadline: 'The deadline has passed, which requests a cancel.',
-  deleted: 'The entity was deleted, which requests a cancel.',
-  refused: 'A call cannot be made, which requests a cancel.',
-  parent: 'Its parent has passed a cancel on.',
+  program: 'The program requested cancellation.',
+  operator: 'An operator requested cancellation.',
+  deadline: 'Cancellation was requested because the deadline passed.',
+  deleted: 'Cancellation was requested because the entity was deleted.',
+  refused: 'Cancellation was requested because a call cannot be made.',
+  parent: 'The parent run requested cancellation.',
 };
 /** @type {Record<string, string>} */
 const BARS = { open: '', ended: 'ok', refused: 'unavailable', cut: 'unknown' };
 const UNDOS = {
-  held: 'Its undo is made if the run fails or is cancelled',
-  pending: 'Its undo waits for the undos of later steps',
-  'under way': 'Its undo is under way',
+  held: 'Will be undone if the run fails or is cancelled',
+  pending: 'Will be undone after the later steps',
+  'under way': 'Undo in progress',
   done: 'Undone',
   skipped: 'Not undone: its undo was skipped',
   lacking: 'Not undone: it has no undo',
@@ -40,7 +40,7 @@ export function runView(report) {
     ${
       error?.status === 404
         ? empty('search', 'Not found', prose(sentence(error.message)))
-        : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)
+        : failure(value ? `This state is out of date. It was read at ${clock(value.read_ms)}.` : 'The page could not be loaded.', error)
     }
     ${value ? details(value, report) : error || !hasRole('inspect') ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
@@ -52,14 +52,14 @@ function details(read, report) {
   const [shown, more] = firstOf(read.steps.toReversed(), 50, 'steps');
   return html`
     <dl class="facts">
-      ${fact('State', read.is_paused && ended === null ? html`<span class="pill degraded">${read.state}, paused</span>` : runState(read.state))}
+      ${fact('State', read.is_paused && ended === null ? html`<span class="pill degraded">${label(read.state)}, paused</span>` : runState(read.state))}
       ${fact('Entity', entityLink(read.type, read.id))}
       ${startedBy(read)}
       ${read.caller && fact('Caller', html`<bdi>${read.caller}</bdi>`)}
       ${fact('Started', timestamp(read.began_ms, now))}
       ${ended === null ? nothing : fact('Finished', timestamp(ended, now), `after ${elapsed(ended - read.began_ms)}`)}
       ${ended === null && deadline !== null ? fact('Deadline', deadline > now ? `in ${duration(deadline - now)}` : 'passed') : nothing}
-      ${read.state === 'open' && read.bound_by !== null ? fact('Bound by', `step ${read.bound_by}`, 'which has no undo') : nothing}
+      ${read.state === 'open' && read.bound_by !== null ? fact('Point of no return', `step ${read.bound_by}`, 'which has no undo') : nothing}
     </dl>
     ${read.stuck === null ? nothing : notice('degraded', 'This run is stuck.', sentence(read.stuck))}
     ${cancelNotice(read)}
@@ -99,13 +99,13 @@ function cancelNotice(read) {
   if (!cancel) return nothing;
   const isOlder = isOlderForm(read.run);
   // A run of the older form does not store who has stopped it.
-  const title = isOlder && cancel.cause === 'program' ? 'A cancel is requested.' : CAUSES[cancel.cause];
+  const title = isOlder && cancel.cause === 'program' ? 'Cancellation was requested.' : CAUSES[cancel.cause];
   const texts = [
     cancel.reason && sentence(cancel.reason),
-    cancel.is_forced && 'The cancel is forced.',
-    cancel.waits && `The cancel waits, because step ${read.bound_by} has no undo. The run goes on.`,
+    cancel.is_forced && 'Cancellation was forced.',
+    cancel.waits && `The run is past the point of no return, because step ${read.bound_by} has no undo. It will continue.`,
     isOlder && !cancel.is_forced && 'The run stops at its next wait.',
-    (state === 'succeeded' || state === 'failed') && 'The cancel came too late, and the run went on to its end.',
+    (state === 'succeeded' || state === 'failed') && 'It was too late to cancel, so the run continued.',
   ];
   return notice(cancel.waits ? 'degraded' : 'unknown', title, texts.filter(Boolean).join(' '));
 }
@@ -131,12 +131,12 @@ function items({ items: counts, kind, number: place }) {
   const [shown, more] = firstOf([...counts.named, ...(counts.finished ?? [])], 10, `items of step ${place}`);
   /** @param {typeof shown[0]} item @param {number} i */
   const line = ({ target_type: type, target_id: id, state }, i) =>
-    html`<small class=${state === 'open' || state === 'ended' ? '' : 'error'}>${state}: ${
+    html`<small class=${state === 'open' || state === 'ended' ? '' : 'error'}>${label(state)}: ${
       kind === 'calls'
         ? entityLink(type, id, `item ${place} ${i}`)
         : html`<a href=${runsLink({ type, id })} data-key="item ${place} ${i}">the runs of ${type}/<bdi>${id}</bdi></a>`
     }</small>`;
-  return html`<p>${[plural(counts.total, 'item'), ...kinds.map((name) => `${number(counts[name])} ${name}`)].join(', ')}</p>${shown.map(line)}${more}`;
+  return html`<p>${[plural(counts.total, 'item'), ...kinds.map((name) => `${number(counts[name])} ${label(name)}`)].join(', ')}</p>${shown.map(line)}${more}`;
 }
 
 /** @param {StepDetails} step @param {RunDetails} read */
@@ -147,7 +147,7 @@ function row(step, read) {
   const remaining = timeLeft(deadline, now);
   const times = [
     began !== null && (ended === null ? `since ${clock(began, now)}` : `${clock(began, now)}, took ${elapsed(ended - began)}`),
-    remaining && `${step.kind === 'attempt' ? 'next try' : 'ends'} in ${remaining}`,
+    remaining && `${step.kind === 'attempt' ? 'next retry' : 'ends'} in ${remaining}`,
   ];
   return html`
     <li>
@@ -159,7 +159,7 @@ function row(step, read) {
         ${undo && html`<small class=${isLeft ? 'error' : ''}>${UNDOS[undo.state]}${undo.ended_ms === null ? '' : ` at ${clock(undo.ended_ms, now)}`}.</small>`}
         ${undo && failures(undo)}
       </div>
-      <p class="age"><b class=${step.has_timed_out || step.is_paused ? 'degraded' : ''}>${stepState(step)}</b><br><small>${times.filter(Boolean).join(', ')}</small></p>
+      <p class="age"><b class=${step.has_timed_out || step.is_paused ? 'degraded' : ''}>${label(stepState(step))}</b><br><small>${times.filter(Boolean).join(', ')}</small></p>
     </li>`;
 }
 

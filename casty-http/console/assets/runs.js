@@ -1,7 +1,7 @@
 // A page of the runs of flows, and its filters.
 
 import { cancelAll } from './cancel.js';
-import { flowName, runLabel, runState } from './flows.js';
+import { flowName, label, runLabel, runState } from './flows.js';
 import { elapsed, plural, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, failure, firstOf, icon, onSubmit, roleTooLow } from './parts.js';
@@ -15,25 +15,25 @@ const STATES = ['', 'queued,open,undoing', 'queued', 'open', 'undoing', 'succeed
 export const runList = (report) => html`
   <a class="back" href="#/flows">${icon('back')}Flows</a>
   <div class="title"><h1>Runs</h1>
-    ${hasRole('inspect') ? html`<button class="button" @click=${() => runs.refresh()}>Read again</button>` : nothing}
+    ${hasRole('inspect') ? html`<button class="button" @click=${() => runs.refresh()}>Refresh</button>` : nothing}
     ${runs.value && cancelAll(runs.value)}</div>
   ${hasRole('inspect') ? [filters(), list(report.time_ms)] : roleTooLow('runs')}`;
 
 function filters() {
   const { filter, isNewestFirst } = runsQuery();
   const state = filter.state ?? '';
-  /** @param {string} label @param {string} name */
-  const field = (label, name) =>
-    html`<label>${label} <input name=${name} value=${filter[name] ?? ''} autocomplete="off" spellcheck="false"></label>`;
-  /** @param {string} label @param {string} name */
-  const timeField = (label, name) =>
-    html`<label class="wide">${label} <input type="datetime-local" step="1" name=${name} value=${localTime(filter[name])}></label>`;
+  /** @param {string} title @param {string} name */
+  const field = (title, name) =>
+    html`<label>${title} <input name=${name} value=${filter[name] ?? ''} autocomplete="off" spellcheck="false"></label>`;
+  /** @param {string} title @param {string} name */
+  const timeField = (title, name) =>
+    html`<label class="wide">${title} <input type="datetime-local" step="1" name=${name} value=${localTime(filter[name])}></label>`;
   return html`
     ${parentFilter(filter)}
     <form class="filters" @submit=${onSubmit((_, form) => apply(form))}>
       ${field('Entity type', 'type')}${field('Entity id', 'id')}${field('Flow', 'flow')}${field('Step', 'step')}
       <label>State <select name="state">${[...new Set([...STATES, state])].map(
-        (value) => html`<option value=${value} ?selected=${value === state}>${value.replaceAll(',', ', ') || 'any'}</option>`,
+        (value) => html`<option value=${value} ?selected=${value === state}>${value.split(',').map(label).join(', ') || 'any'}</option>`,
       )}</select></label>
       ${field('Run id', 'run')}
       <label>Sort <select name="sort">
@@ -81,7 +81,7 @@ function apply(form) {
 /** @param {number} now */
 function list(now) {
   const { value, error } = runs;
-  if (!value) return failure('The list is missing.', error) ?? html`<p class="hint">Loading…</p>`;
+  if (!value) return failure('The list could not be loaded.', error) ?? html`<p class="hint">Loading…</p>`;
   const { filter, after } = runsQuery();
   const isFirst = after.after_run === null;
   const last = value.runs.at(-1);
@@ -90,11 +90,11 @@ function list(now) {
     last &&
     runsLink({ ...filter, after_type: last.type, after_id: last.id, after_run: last.run, after_ms: String(last.began_ms) });
   return html`
-    ${failure('This list is old.', error)}
+    ${failure('This list is out of date.', error)}
     ${
       last
         ? html`<section class="card stuck"><ul class="list">${value.runs.map((run) => row(run, now, fullName(run)))}</ul></section>`
-        : empty('search', isFirst ? 'No run matches' : 'No more runs', 'An ended run is listed as long as its flow keeps it.')
+        : empty('search', isFirst ? 'No matching runs' : 'No more runs', 'A finished run is listed until it expires.')
     }
     <p class="pages">
       ${isFirst ? nothing : html`<a class="back" href=${runsLink(filter)} data-key="first">${icon('back')}First page</a>`}
@@ -132,7 +132,7 @@ function row(run, now, name) {
   const { step, ended_ms: ended } = run;
   const notes = [
     run.is_stuck && 'stuck',
-    run.state === 'open' && run.is_bound && 'bound',
+    run.state === 'open' && run.is_bound && 'past the point of no return',
     run.state === 'open' && run.has_cancel && 'cancel requested',
     run.left && `${plural(run.left, 'step')} not undone`,
   ].filter(Boolean);

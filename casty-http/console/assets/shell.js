@@ -56,7 +56,7 @@ export function page() {
 const outage = (report) =>
   notice(
     'unavailable',
-    `These figures are old. The last report of ${report.served_by} is from ${clock(report.time_ms)}.`,
+    `These metrics are out of date. The last report of ${report.served_by} is from ${clock(report.time_ms)}.`,
     `${cluster.error ? sentence(cluster.error.message) : 'The node is slow to answer.'} The page keeps trying.`,
   );
 
@@ -114,14 +114,14 @@ const entrance = () => html`
         ? html`
       <form class="card" @submit=${onSubmit((text) => signIn(text.trim()))}>
         <h1>Sign in to the console</h1>
-        <p class="dim">Enter a token from the file that the setting <code>http.tokens_file</code> names. This tab keeps
+        <p class="dim">Enter a token from the file named by <code>http.tokens_file</code>. This tab keeps
           it until you sign out or close the tab.</p>
         <label for="token">Token</label>
         <input id="token" type="password" autocomplete="current-password" required autofocus>
-        ${failure('The token was refused.', state.refusal ? new Error(state.refusal) : null)}
+        ${failure('The token was rejected.', state.refusal ? new Error(state.refusal) : null)}
         <button class="button primary">Sign in</button>
       </form>`
         : html`<h1 class="dim">Connecting…</h1>`
     }
-    ${failure('The node gives no report.', cluster.error)}
+    ${failure('The cluster status could not be loaded.', cluster.error)}
   </main>`;

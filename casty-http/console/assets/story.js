@@ -103,7 +103,7 @@ export function startedRuns(read) {
   const button = html`<button class="plain search" data-key="children" @click=${search}>${isListed ? 'Search again' : 'Search'}</button>`;
   return html`
     <section class="card stuck related">
-      ${head('Runs that it started', isListed && !value && !error ? 'Searching…' : '', button)}
+      ${head('Runs started by this run', isListed && !value && !error ? 'Searching…' : '', button)}
       ${error && html`<p class="none" role="alert">${prose(sentence(error.message))}</p>`}
       ${value?.runs.length === 0 ? html`<p class="none">None found. A finished run is listed until it expires.</p>` : nothing}
       ${value && relatedRuns(value, childrenOf(read), read.read_ms)}

@@ -18,7 +18,7 @@ export function stuckWork(report) {
   return html`
     ${isFiltered ? html`<a class="back" href="#/stuck">${icon('back')}All causes</a>` : nothing}
     <div class="title"><h1>Stuck work</h1></div>
-    <p class="lede">Posts, reminders and flows that keep failing. They stay stored, and the cluster tries them again.
+    <p class="lede">Posts, reminders and flows that keep failing. They stay stored, and the cluster retries them.
       ${hasRole('inspect') && !hasRole('operate') ? html`To retry or discard them, you need the role <code>operate</code>.` : nothing}</p>
     ${hasRole('inspect') ? list(report.time_ms, isFiltered) : roleTooLow('stuck work')}`;
 }
@@ -26,17 +26,17 @@ export function stuckWork(report) {
 /** @param {number} now @param {boolean} isFiltered */
 function list(now, isFiltered) {
   const { value, error } = stuck;
-  const gone = empty('ok', 'This work is no longer stuck', 'It has succeeded, has been discarded, or now fails for another cause.');
+  const gone = empty('ok', 'This work is no longer stuck', 'It succeeded, was discarded, or now fails for another reason.');
   if (isFiltered && error?.status === 404) return gone;
-  if (!value) return failure('The list is missing.', error) ?? html`<p class="hint">Loading…</p>`;
+  if (!value) return failure('The list could not be loaded.', error) ?? html`<p class="hint">Loading…</p>`;
   const [shown, more] = firstOf(value.causes, 10, 'causes');
   const isClear = !error && !value.errors.length && !shown.length;
   return html`
-    ${failure('This list is old.', error)}
+    ${failure('This list is out of date.', error)}
     ${value.errors.length ? notice('degraded', 'This list is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
     ${
       value.is_cut || (!isFiltered && value.count > value.stuck.length)
-        ? html`<p class="lede">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
+        ? html`<p class="lede">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. Only the first ones in each group are listed.</p>`
         : nothing
     }
     ${shown.map(({ key, count }) =>

@@ -12,8 +12,8 @@ export function topEntities(report) {
   const counted = value?.counted_ms ? `Counted at ${clock(value.counted_ms, report.time_ms)}` : 'Not counted yet';
   return html`
     <div class="title"><h1>Entities</h1></div>
-    ${failure(value ? 'These figures are old.' : 'The top entities are missing.', error)}
-    ${value?.errors.length ? notice('degraded', 'These figures are incomplete.', value.errors.map(sentence).join(' ')) : nothing}
+    ${failure(value ? 'These metrics are out of date.' : 'The top entities could not be loaded.', error)}
+    ${value?.errors.length ? notice('degraded', 'These metrics are incomplete.', value.errors.map(sentence).join(' ')) : nothing}
     <div class="halves top">
       ${types(report, counted)}
       ${
@@ -35,16 +35,12 @@ export function topEntities(report) {
               ranking(
                 'Busiest',
                 'Requests in the last minute, estimated',
-                'No entity has had a request.',
+                'No entity received a request.',
                 value.busiest,
                 (it) => `${number(it.per_second)}/s`,
               ),
-              ranking(
-                'Largest',
-                'State, events and maps',
-                value.counted_ms ? 'No entity has state.' : 'The count is under way.',
-                value.largest,
-                (it) => bytes(it.bytes),
+              ranking('Largest', 'State, events and maps', value.counted_ms ? 'No entity has state.' : 'Counting…', value.largest, (it) =>
+                bytes(it.bytes),
               ),
             ]
           : error
