@@ -44,7 +44,7 @@ async fn main() -> Result<(), BoxError> {
     let node = Node::start(config.secret("replace this in production")).await?;
     let wallets = node.entities::<Wallet>("wallet").start().await?;
 
-    // A request with an idempotency key takes effect once, however often it is repeated within a day.
+    // A request with an idempotency key takes effect once, however often you retry it within a day.
     wallets.keyed("ann", "salary").deposit(100).await?;
     let mut runs = Vec::new();
     for (key, cents) in [("lunch", 30), ("books", 50), ("yacht", u64::MAX)] {
