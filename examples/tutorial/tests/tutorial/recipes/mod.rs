@@ -3,10 +3,12 @@
 mod erasure;
 mod fan_out;
 mod list;
+mod nightly;
 mod result;
 mod retention;
 mod tenants;
 mod warehouse;
+mod webhook;
 
 use std::future::pending;
 use std::net::SocketAddr;
