@@ -30,6 +30,8 @@ mod pages {
     struct Configuration;
     #[doc = include_str!("../../docs/metrics.md")]
     struct Metrics;
+    #[doc = include_str!("../../docs/reference/older.md")]
+    struct Older;
 }
 
 pub use admin::{Admin, Operator, Show, ShowError};
