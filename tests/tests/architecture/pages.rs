@@ -12,15 +12,21 @@ fn pages_name_settings_and_errors_that_exist() {
     let sources = all_sources();
     let (mut items, mut of) = (Vec::new(), "");
     for line in sources.lines() {
-        if ["impl", "pub enum", "pub trait"].iter().any(|start| line.starts_with(start)) {
+        if ["impl", "pub enum", "pub struct", "pub trait"].iter().any(|start| line.starts_with(start)) {
             of = line;
-        } else if let Some(item) = line.strip_prefix("    ") {
+        } else if let Some(item) = line.strip_prefix(if of.starts_with("pub struct") { "    pub " } else { "    " }) {
             let name = item.split_once("fn ").map_or(item, |(_, function)| function);
             items.extend(name.split(|char: char| !char.is_alphanumeric() && char != '_').next().map(|name| (of, name)));
         }
     }
     let exists = |of: &str, name: &str| items.iter().any(|(header, item)| *item == name && header.contains(of));
-    for page in markdown().filter(|page| page.parent() == Some(&repository().join("docs"))) {
+    let checked = ["docs", "docs/reference"].map(|directory| repository().join(directory));
+    let others = ["docs/runbooks/README.md", "docs/internals/formats.md", "docs/internals/benchmarks.md"];
+    for page in markdown() {
+        let is_checked = checked.iter().any(|directory| page.parent() == Some(directory));
+        if !is_checked && !others.iter().any(|other| page.ends_with(other)) {
+            continue;
+        }
         let text = fs::read_to_string(&page).unwrap();
         let text = without_code_blocks(&text);
         let names = text.split('`').skip(1).step_by(2).filter_map(|code| code.split_once("::"));
@@ -76,7 +82,8 @@ fn links_lead_to_files_and_headings_that_exist() {
 
 #[test]
 fn the_readme_leads_to_every_page_of_the_manual() {
-    let mut reached = BTreeSet::new();
+    // The table of contents links to every page, so following its links would prove nothing.
+    let mut reached = BTreeSet::from([repository().join("docs/SUMMARY.md")]);
     let mut next = vec![repository().join("README.md")];
     while let Some(page) = next.pop() {
         if page.extension().is_some_and(|extension| extension == "md") && reached.insert(page.clone()) {
@@ -87,6 +94,16 @@ fn the_readme_leads_to_every_page_of_the_manual() {
     let manual = browsed().filter(|page| page.starts_with(repository().join("docs")));
     let missed: Vec<_> = manual.filter(|page| !reached.contains(page)).collect();
     assert!(missed.is_empty(), "no chain of links leads from the README to {missed:#?}");
+}
+
+#[test]
+fn the_table_of_contents_lists_every_page() {
+    let summary = repository().join("docs/SUMMARY.md");
+    let links = links(&fs::read_to_string(&summary).unwrap());
+    let listed: BTreeSet<_> = links.iter().filter_map(|link| follow(&summary, link).ok().flatten()).collect();
+    let manual = browsed().filter(|page| page.starts_with(repository().join("docs")) && *page != summary);
+    let missed: Vec<_> = manual.filter(|page| !listed.contains(page)).collect();
+    assert!(missed.is_empty(), "add these pages to docs/SUMMARY.md: {missed:#?}");
 }
 
 #[test]
@@ -106,21 +123,22 @@ fn pages_show_no_scaffolding() {
 }
 
 #[test]
-fn only_the_page_about_upgrades_explains_levels_and_the_older_form_of_flows() {
+fn only_two_pages_explain_cluster_versions_and_the_older_form_of_flows() {
     let docs = repository().join("docs");
     let mut wrong = Vec::new();
     for page in browsed().filter(|page| page.starts_with(&docs)) {
-        if page.ends_with("upgrading.md") || page.starts_with(docs.join("internals")) {
+        let is_home = page.ends_with("upgrading.md") || page.ends_with("reference/older.md");
+        if is_home || page.starts_with(docs.join("internals")) {
             continue;
         }
         // The blocks of a runbook show what the command prints.
         let text = without_code_blocks(&fs::read_to_string(&page).unwrap()).to_lowercase().replace('\n', " ");
-        let has_level = text.split("level ").skip(1).any(|rest| rest.starts_with(|next: char| next.is_ascii_digit()));
-        if has_level || text.contains("message(flow") {
+        let is_numbered = |term| text.split(term).skip(1).any(|rest| rest.starts_with(char::is_numeric));
+        if is_numbered("level ") || is_numbered("cluster version ") || text.contains("message(flow") {
             wrong.push(page);
         }
     }
-    assert!(wrong.is_empty(), "move these sentences to docs/upgrading.md: {wrong:#?}");
+    assert!(wrong.is_empty(), "move these sentences to docs/upgrading.md or docs/reference/older.md: {wrong:#?}");
 }
 
 /// Returns the file that a browser of the repository opens for a link, or `None` for another site.
