@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: Two clusters have the same name, so callers may write to either of them.
           action: "`casty status` has the address of the other one. Stop the cluster that does not have your data."
-          runbook: docs/troubleshooting.md
+          runbook: docs/runbooks/README.md
 
       - alert: CastyCertificateNeedsRenewal
         expr: max by (job, instance) (casty_certificate_needs_renewal) > 0
@@ -140,7 +140,7 @@ groups:
         annotations:
           summary: "More than 1% of the syncs of {{ $labels.instance }} take over 100 ms."
           action: Writes and elections wait for the disk. Use a faster one.
-          runbook: docs/troubleshooting.md
+          runbook: docs/runbooks/README.md
 
       - alert: CastyDiskFillsUp
         expr: min by (job, instance) (predict_linear(casty_disk_free_bytes[6h], 24 * 3600)) < 0

@@ -1,4 +1,4 @@
-//! Counts the work of calls to entities, on three nodes in one process. `docs/benchmarks.md` has the results.
+//! Counts the work of calls to entities, on three nodes in one process. `docs/internals/benchmarks.md` has the results.
 //!
 //! - `cargo run --release` prints the counts, and fails if one has grown by a tenth. It needs valgrind, Linux and x86-64.
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.

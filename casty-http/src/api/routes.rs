@@ -191,7 +191,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     }
 
     /// Adds `GET /{type}/{value}/{name}`, which returns a page of the entities that have this value in an index, each with its reply to the
-    /// message. The handler must take `&self`. [The manual](crate::manual#look-ups) describes the pages.
+    /// message. The handler must take `&self`. [The manual](crate::manual#pagination) describes the pages.
     ///
     /// The value takes the place of the id, also for [`Auth::custom`](super::Auth::custom). It has to be a text, a number, a boolean, bytes, or an
     /// enum without fields. Otherwise [`Api::add`](super::Api::add) refuses the route, and [`Api::check`](super::Api::check) fails.

@@ -12,7 +12,7 @@ pub(crate) const INDEX_ENTRIES_MAX: usize = 64;
 
 /// An index of the entities of the actor `A`, by values of the type `T`.
 ///
-/// `#[persistent(index(status))]` generates the constant `BY_STATUS`. [The guide](crate::guide::data#indexes) shows how to look up entities
+/// `#[persistent(index(status))]` generates the constant `BY_STATUS`. [The guide](crate::guide::data#secondary-indexes) shows how to look up entities
 /// with it.
 pub struct Index<A, T> {
     of: IndexOf,

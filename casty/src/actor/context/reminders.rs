@@ -135,7 +135,7 @@ impl<A: Actor> Ctx<A> {
     /// call is made at least once, and its result is handled once. Give the other system [`invocation_id`](Self::invocation_id) as its key.
     ///
     /// Only the handler of a reminder may call this, and only once. Any other handler is undone, and so is one that also sets its own reminder
-    /// again. [The guide](crate::guide::durable#slow-calls-to-other-systems) has an example.
+    /// again. `docs/reference/older.md` in the repository has an example.
     ///
     /// An actor that is no entity fails if the future panics. Where an entity would be undone, it logs a warning, and this is
     /// [`pipe_to_self`](Self::pipe_to_self). In a `TestKit`, a second call for one firing panics instead, also in the handler of the result.

@@ -43,7 +43,7 @@ use crate::ledger::{Attempt, Attempted, Kind, Refusal, Replay, StepName, StoredM
 /// return their stored values at once. So the code between the steps must depend only on the arguments and on these values. Read the
 /// state, the time and random numbers inside a step.
 ///
-/// The name of a step tells it from the others, and may repeat in a loop. `docs/upgrading.md` in the repository has the rules of this form.
+/// The name of a step tells it from the others, and may repeat in a loop. `docs/reference/older.md` in the repository has the rules of this form.
 pub struct Flow<'a, A: Actor> {
     actor: &'a mut A,
     ctx: &'a mut Ctx<A>,

@@ -86,7 +86,7 @@ impl<A: Registered> Entities<A> {
     /// was an `Err`. So after any other error it is safe to repeat the write. After a panic or a refusal, nothing is kept, and a repetition
     /// runs. An error of a repetition says nothing about earlier attempts. Reads ignore the key, and an encoded reference loses it.
     ///
-    /// [The guide](crate::guide::durable#keys) has an example and the limits.
+    /// [The guide](crate::guide::durable#idempotency-keys) has an example and the limits.
     pub fn keyed(&self, id: impl Into<EntityId>, key: impl Into<Key>) -> EntityRef<A> {
         let id = id.into();
         EntityRef::new(Keyed::route(self.path(id.clone()), key.into()), self.name.clone(), id)
@@ -158,7 +158,7 @@ impl<A: Registered> Entities<A> {
         self.scanner().exists(id.into())
     }
 
-    /// Begins a look-up of the entities by the values in an index. [The guide](crate::guide::data#indexes) has examples.
+    /// Begins a look-up of the entities by the values in an index. [The guide](crate::guide::data#secondary-indexes) has examples.
     pub fn index<T: SortKey>(&self, index: Index<A, T>) -> LookUp<A, T> {
         LookUp::new(self.scanner(), index.of())
     }

@@ -81,7 +81,7 @@ pub enum ScanError {
         /// The name of the index.
         index: &'static str,
     },
-    /// Entities are [left out](crate::guide::data#entities-that-exceed-the-limits-of-a-new-index) of an index, because their stored values
+    /// Entities are [left out](crate::guide::data#changing-an-index) of an index, because their stored values
     /// exceed its limits.
     #[error(
         "cannot use an index of `{}`: it lacks {}, whose values are too long or too many; change these values, or search without such entities with `partial()`",

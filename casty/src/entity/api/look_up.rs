@@ -156,7 +156,7 @@ impl<A, T: SortKey> LookUp<A, T> {
         self.within(span_of_prefix::<T>(&prefix))
     }
 
-    /// Searches without the entities that are [left out](crate::guide::data#entities-that-exceed-the-limits-of-a-new-index) of the index,
+    /// Searches without the entities that are [left out](crate::guide::data#changing-an-index) of the index,
     /// instead of failing with [`ScanError::Incomplete`]. The look-up still fails if the index is not built, or a group does not answer.
     pub fn partial(self) -> Self {
         self.with(|query| query.of.is_partial = true)

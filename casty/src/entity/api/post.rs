@@ -14,7 +14,7 @@ impl<A: Actor> Ctx<A> {
     /// `Err`, the post is tried again, later ones to the same target wait, and [`stuck`](crate::entity::Entities::stuck) lists it.
     ///
     /// If the post cannot be stored, the current handler is undone, and its caller gets an error. A `&self` handler that calls this fails as
-    /// if it had panicked. An actor that is no entity sends the message. [The guide](crate::guide::durable#posts) has examples and limits.
+    /// if it had panicked. An actor that is no entity sends the message. [The guide](crate::guide::durable#posts-transactional-outbox) has examples and limits.
     pub fn post<B, M>(&mut self, to: &EntityRef<B>, msg: impl SentTo<B, Message = M>)
     where
         B: Registered + Handles<M>,

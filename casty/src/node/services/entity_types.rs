@@ -163,7 +163,7 @@ impl<A: Actor> StartEntities<A> {
     /// # Errors
     ///
     /// If the state of the program does not match what the cluster has stored, `start` fails and names the field and the
-    /// version, unless the program [declares the change](crate::guide::state#versions). Programs of an earlier and a
+    /// version, unless the program [declares the change](crate::guide::state#schema-migrations). Programs of an earlier and a
     /// later version may run side by side.
     ///
     /// If a type of the actor has values that [would not read back](crate::guide::state#types), `start` only logs a warning.

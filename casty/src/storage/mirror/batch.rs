@@ -36,7 +36,7 @@ pub struct Row {
     pub change: Change,
 }
 
-/// The kinds of changes. Keys and [values](crate::guide::mirrors#values) are JSON texts.
+/// The kinds of changes. Keys and [values](crate::guide::mirrors#other-systems) are JSON texts.
 ///
 /// A sink that ignored a kind would be wrong, so this enum is exhaustive.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -294,7 +294,7 @@ impl Monitor {
 
     /// [Deletes](Self::delete) an entity if it exists, takes its id out of the audit record, and returns its
     /// [remains](Self::remains). Repeat the call until there are none, and then [compact](Self::compact) the files. The
-    /// [guide](crate::guide::entities#erasing-the-bytes-of-a-deleted-entity) has all steps.
+    /// [guide](crate::guide::entities#erasing-the-bytes-of-a-deleted-entity) leads to all steps.
     ///
     /// # Errors
     ///
