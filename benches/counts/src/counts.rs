@@ -252,12 +252,27 @@ const ROWS: [Row; 40] = [
         load: Load { nodes: 3, ..LOOK_UP.load },
         ..LOOK_UP
     },
-    Row { name: "instructions of a write, caller", known: None, context: Some(Context::Caller), ..WRITE },
-    Row { name: "instructions of a write, log", known: None, context: Some(Context::Log), ..WRITE },
-    Row { name: "instructions of a write, trace", known: None, context: Some(Context::Trace), ..WRITE },
-    Row { name: "instructions of a write and its post, caller", known: None, context: Some(Context::Caller), ..POST },
-    Row { name: "instructions of a write and its post, log", known: None, context: Some(Context::Log), ..POST },
-    Row { name: "instructions of a write and its post, trace", known: None, context: Some(Context::Trace), ..POST },
+    Row { name: "instructions of a write, caller", known: Some(25_000.0), context: Some(Context::Caller), ..WRITE },
+    Row { name: "instructions of a write, log", known: Some(30_400.0), context: Some(Context::Log), ..WRITE },
+    Row { name: "instructions of a write, trace", known: Some(97_600.0), context: Some(Context::Trace), ..WRITE },
+    Row {
+        name: "instructions of a write and its post, caller",
+        known: Some(124_900.0),
+        context: Some(Context::Caller),
+        ..POST
+    },
+    Row {
+        name: "instructions of a write and its post, log",
+        known: Some(131_800.0),
+        context: Some(Context::Log),
+        ..POST
+    },
+    Row {
+        name: "instructions of a write and its post, trace",
+        known: Some(231_500.0),
+        context: Some(Context::Trace),
+        ..POST
+    },
 ];
 
 /// Prints the counts of maps and indexes, or all others. Fails if one has grown.
