@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use casty::cluster::{Durability, GroupId};
+use casty::cluster::{Durability, GroupId, Kind};
 use casty::durable::{GaveUp, Outcome, RunId};
 use casty::prelude::*;
 use casty_tests::assistant::*;
@@ -135,6 +135,26 @@ async fn a_stopping_leader_hands_over_to_a_successor_that_returns() {
     assert!(waited < 4 * SECOND, "a new run has waited for {waited:?}");
     assert_eq!(service.outcome(1, long).await, Ok(Ok(Text::Whole)));
     assert_eq!(service.model.tries(1).len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_node_hands_over_the_groups_that_it_wins_during_its_handover() {
+    let mut service = Service::start_with(3, |config| config.groups(12)).await;
+    service.cluster.quiet().await;
+    let [stops, silent] = [1, 2].map(|step| (service.caller + step) % 3);
+    // The caller's node misses these entries, so it cannot win the groups of the silent node.
+    service.cluster.hold(silent, service.caller, Kind::RAFT);
+    join_all((0..60).map(|id| service.ask(prompt(id, 15)))).await;
+
+    // The handovers to the silent node take longer than the elections for its groups.
+    service.cluster.isolate(silent);
+    let node = service.cluster.take(stops);
+    let mut stopping = node.shutdown();
+    assert!(timeout(4 * SECOND, &mut stopping).await.is_err());
+
+    let asking = timeout(SECOND, join_all((60..120).map(|id| service.ask(prompt(id, 0)))));
+    let (started, _) = tokio::join!(asking, stopping);
+    assert!(started.is_ok(), "new runs wait for the attempts of the stopping node");
 }
 
 #[tokio::test(start_paused = true)]

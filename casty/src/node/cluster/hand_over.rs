@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, interval, timeout, timeout_at};
+use tokio::time::{Instant, interval, sleep, timeout, timeout_at};
 
 use super::admission::Admission;
 use super::leave::has_replacement;
@@ -73,7 +73,7 @@ impl HandOver {
         let mut groups = self.core.host().groups();
         self.hand_over_all(&groups).await;
         if !self.admission.record.outlives_process() {
-            groups.retain(|group| group.leadership().borrow().ours.is_none());
+            groups.retain(|group| !leads(group));
             self.give_up_replicas().await;
             // A successor returns its group if it has not heard yet that this node stops.
             self.hand_over_all(&groups).await;
@@ -101,48 +101,67 @@ impl HandOver {
 
         let mut time_to_drain = patience;
         let drain = loop {
-            // The node still votes, so it can win an election meanwhile. A drained region would start no new runs.
-            while !carrier.is_empty() && !self.leads_entities() && Instant::now() < deadline {
-                let _ = timeout_at(deadline.min(Instant::now() + CARRYING_PERIOD), carrier.emptied()).await;
-                self.hand_over_all(&self.core.host().groups()).await;
-            }
+            self.carry_without_leading(deadline).await;
 
             // A handover can take as long as a drain, so a late one would exceed the grace period too.
             tokio::select! {
                 biased;
-                drain = self.drain_regions(time_to_drain) => break drain,
-                Ok(()) = timeout_at(began + patience / 2, self.successor_returned()) => {}
+                drain = self.drain_and_carry(time_to_drain, deadline) => break drain,
+                Ok(()) = timeout_at(began + patience / 2, self.successor_found()) => {}
             }
             self.hand_over_all(&self.core.host().groups()).await;
             time_to_drain = deadline.duration_since(Instant::now());
         };
 
+        carrier.finish(deadline).await;
+        drain
+    }
+
+    /// Waits for the carried attempts, but only until this node has to keep a group.
+    ///
+    /// The node still votes, so it can win an election meanwhile. A drained region would start no new runs.
+    async fn carry_without_leading(&self, deadline: Instant) {
+        let carrier = self.replicas.carrier();
+        let mut keeps_group = !self.led_entity_groups().is_empty();
+        while !carrier.is_empty() && !keeps_group && Instant::now() < deadline {
+            // A group that is won after this line gets its chance in the next round.
+            let led = self.led_entity_groups();
+            let _ = timeout_at(deadline.min(Instant::now() + CARRYING_PERIOD), carrier.emptied()).await;
+            self.hand_over_all(&self.core.host().groups()).await;
+            keeps_group = led.iter().any(|group| leads(group));
+        }
+    }
+
+    /// Drains the regions, and then waits for the carried attempts until the deadline.
+    async fn drain_and_carry(&self, patience: Duration, deadline: Instant) -> Arc<Mutex<Drain>> {
+        let carrier = self.replicas.carrier();
+        let drain = self.drain_regions(patience).await;
         if !carrier.is_empty() {
             // A region that was splitting must not start further attempts while the node waits.
             let mut drain = drain.lock().await;
             while drain.add(self.replicas.regions().all(), deadline.duration_since(Instant::now())).await {}
             drain.open();
         }
-        carrier.finish(deadline).await;
+
+        let _ = timeout_at(deadline, carrier.emptied()).await;
         drain
     }
 
-    /// Waits until a group that this node leads for lack of a successor has one.
-    async fn successor_returned(&self) {
-        let leads = |group: &Group| group.leadership().borrow().ours.is_some();
-        let has_successor = |group: &Group| self.successor(group, &BTreeSet::new()).is_some();
-        let mut kept = self.core.host().groups();
-        kept.retain(|group| leads(group) && !has_successor(group));
-
-        let mut period = interval(CARRYING_PERIOD);
-        while !kept.iter().any(|group| leads(group) && has_successor(group)) {
-            period.tick().await;
+    /// Waits until another node could take entities that this one still leads.
+    async fn successor_found(&self) {
+        loop {
+            // The last handover may have failed although there was a successor.
+            sleep(CARRYING_PERIOD).await;
+            if self.led_entity_groups().iter().any(|group| self.successor(group, &BTreeSet::new()).is_some()) {
+                return;
+            }
         }
     }
 
-    fn leads_entities(&self) -> bool {
-        let has_region = |group: &Group| self.replicas.regions().get(group.id()).is_some();
-        self.core.host().groups().iter().any(|group| has_region(group) && group.leadership().borrow().ours.is_some())
+    fn led_entity_groups(&self) -> Vec<Arc<Group>> {
+        let mut groups = self.core.host().groups();
+        groups.retain(|group| leads(group) && self.replicas.regions().get(group.id()).is_some());
+        groups
     }
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
@@ -195,7 +214,7 @@ impl HandOver {
 
     async fn hand_over_group(&self, group: &Group) {
         let mut tried = BTreeSet::new();
-        while group.leadership().borrow().ours.is_some() {
+        while leads(group) {
             let Some(to) = self.successor(group, &tried) else { return };
             tried.insert(to);
             if let Err(error) = self.replicas.transfer(group, to).await {
@@ -274,6 +293,10 @@ impl HandOver {
             }
         }
     }
+}
+
+fn leads(group: &Group) -> bool {
+    group.leadership().borrow().ours.is_some()
 }
 
 /// Returns whether a group has a majority only with this node, and another node could hold it.
