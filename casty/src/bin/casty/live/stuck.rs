@@ -42,8 +42,8 @@ enum Action {
         #[arg(long, conflicts_with = "keys")]
         all: bool,
     },
-    /// Delete stuck reminders, posts or flows without handling or undoing them. To undo a flow's steps, use `casty runs
-    /// cancel` instead
+    /// Delete stuck reminders, posts or older-style flows without handling or undoing them. To stop a run of a
+    /// `#[flow]`, use `casty runs cancel` instead
     #[command(override_usage = "casty stuck discard [OPTIONS] <KEY...|--cause <CAUSE>>")]
     Discard {
         /// The keys that `casty stuck` shows
