@@ -12,8 +12,8 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Default)]
 pub(super) struct Frames {
     /// The beginning of a frame that is not complete.
-    unfinished: Vec<u8>,
-    held: Vec<(Kind, Vec<u8>)>,
+    unfinished: BytesMut,
+    held: Vec<(Kind, BytesMut)>,
     pub(super) passed: BytesMut,
 }
 
@@ -26,8 +26,7 @@ impl Frames {
             if self.unfinished.len() < end.max(LENGTH_BYTES + 1) {
                 break;
             }
-            let rest = self.unfinished.split_off(end);
-            let frame = std::mem::replace(&mut self.unfinished, rest);
+            let frame = self.unfinished.split_to(end);
             self.held.push((Kind(frame[LENGTH_BYTES]), frame));
         }
     }

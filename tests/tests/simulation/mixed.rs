@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::thread;
 use std::time::Duration;
 
-use casty::testkit::sim::{Faults, Scenario, Sim};
+use casty::testkit::sim::{FaultKind, Faults, Scenario, Sim};
 use casty_tests::thorough::repetitions;
 
 /// How many seeds begin between two lines of progress.
@@ -125,6 +125,35 @@ fn groups_split_among_the_faults() {
         run.lines.iter().any(|line| line.text.contains("the group has split"))
     };
     assert!((0..5).any(splits));
+}
+
+/// Returns a short run with only these faults, which follow each other so quickly that they meet the splits.
+fn splits_among(kinds: &[FaultKind]) -> Sim {
+    let faults = kinds.iter().copied().fold(Faults::none().with(FaultKind::Split), Faults::with);
+    let faults = faults.every(Duration::from_millis(200)).longest(Duration::from_millis(400));
+    Sim::mixed().faults(faults).lasting(Duration::from_secs(2))
+}
+
+#[test]
+fn every_promise_holds_when_answers_are_lost_at_a_split() {
+    splits_among(&[FaultKind::BrokenConnections, FaultKind::Deaf]).run(0..repetitions(2, 50), |run| run.mixed());
+}
+
+#[test]
+fn every_promise_holds_and_no_early_answer_is_lost_at_a_split() {
+    splits_among(&[]).run(0..repetitions(1, 50), |run| run.mixed());
+}
+
+#[test]
+fn a_cluster_that_is_stopped_before_its_first_rise_starts_again_and_takes_maps() {
+    let faults = Faults::none().with(FaultKind::EarlyStop);
+    for nodes in [1, 3] {
+        // Only these seeds have an early stop.
+        for seed in (0..repetitions(5, 100)).map(|number| 4 * number + 2) {
+            let sim = Sim::new(nodes).durable().faults(faults.clone()).lasting(Duration::from_millis(300));
+            sim.run(seed..seed + 1, |run| run.maps_and_indexes(false));
+        }
+    }
 }
 
 #[test]

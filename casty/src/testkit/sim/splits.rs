@@ -60,13 +60,6 @@ mod tests {
     use crate::entity::table::is_split;
     use crate::storage::Payload;
 
-    /// Returns a short run with only these faults, which follow each other so quickly that they meet the splits.
-    fn splits_among(kinds: &[FaultKind]) -> Sim {
-        let faults = kinds.iter().copied().fold(Faults::none().with(FaultKind::Split), Faults::with);
-        let faults = faults.every(Duration::from_millis(200)).longest(Duration::from_millis(400));
-        Sim::mixed().faults(faults).lasting(Duration::from_secs(2))
-    }
-
     /// Returns the index of the last split in the log of a replica of a data group.
     fn last_split(replica: &Replica) -> Option<u64> {
         let entries = replica.table.as_ref().and(replica.log.as_ref())?.read(0..u64::MAX, u64::MAX).ok()?;
@@ -97,22 +90,15 @@ mod tests {
 
     #[test]
     fn no_voter_needs_a_snapshot_before_the_child_has_a_majority() {
-        let mut sim = splits_among(&[FaultKind::SlowLink]);
+        // The faults follow each other so quickly that they meet the splits.
+        let faults = Faults::none().with(FaultKind::Split).with(FaultKind::SlowLink);
+        let faults = faults.every(Duration::from_millis(200)).longest(Duration::from_millis(400));
+        let mut sim = Sim::mixed().faults(faults).lasting(Duration::from_secs(2));
         (sim.raft.snapshot_entries, sim.raft.log_entries_kept) = (5, 0);
         sim.run(0..repetitions(2, 50), |run| {
             run.mixed();
             run.always(("each voter has the log before a split", voters_have_the_log_before_a_split));
             run.always(("a split stays in the log until its child is placed", a_split_stays_until_its_child_is_placed));
         });
-    }
-
-    #[test]
-    fn every_promise_holds_when_answers_are_lost_at_a_split() {
-        splits_among(&[FaultKind::BrokenConnections, FaultKind::Deaf]).run(0..repetitions(2, 50), |run| run.mixed());
-    }
-
-    #[test]
-    fn every_promise_holds_and_no_early_answer_is_lost_at_a_split() {
-        splits_among(&[]).run(0..repetitions(1, 50), |run| run.mixed());
     }
 }

@@ -159,19 +159,6 @@ fn a_held_thread_is_a_failure_only_if_it_causes_an_election() {
 
 #[cfg(feature = "sim")]
 #[test]
-fn a_cluster_that_is_stopped_before_its_first_rise_starts_again_and_takes_maps() {
-    let faults = Faults::none().with(FaultKind::EarlyStop);
-    for nodes in [1, 3] {
-        // Only these seeds have an early stop.
-        for seed in (0..repetitions(5, 100)).map(|number| 4 * number + 2) {
-            let sim = Sim::new(nodes).durable().faults(faults.clone()).lasting(Duration::from_millis(300));
-            sim.run(seed..seed + 1, |run| run.maps_and_indexes(false));
-        }
-    }
-}
-
-#[cfg(feature = "sim")]
-#[test]
 fn a_disk_that_hangs_is_a_finding_and_its_node_gives_up_its_groups() {
     let faults = Faults::none().with(FaultKind::HungDisk).every(Duration::from_secs(3_600));
     let sim = Sim::new(3).durable().faults(faults).long_fault().lasting(Duration::ZERO);

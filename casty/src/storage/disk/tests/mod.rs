@@ -38,7 +38,9 @@ fn open(folder: &Path) -> DiskStores {
 }
 
 fn snapshot(index: u64, bytes: usize) -> StoredSnapshot {
-    let head = (0..bytes).map(|at| (at % 251) as u8 ^ index as u8).collect::<Vec<_>>();
+    let pattern: Vec<u8> = (0..251).map(|byte| byte ^ index as u8).collect();
+    let mut head = pattern.repeat(bytes.div_ceil(pattern.len()));
+    head.truncate(bytes);
     StoredSnapshot { through: at(index), meta: Bytes::from(format!("meta {index}")), head: head.into() }
 }
 
