@@ -116,25 +116,27 @@ async fn an_attempt_that_outlasts_the_drain_timeout_of_a_stop_is_retried_at_once
 
 #[tokio::test(start_paused = true)]
 async fn a_stopping_leader_hands_over_to_a_successor_that_returns() {
-    let mut service = Service::start_with(3, |config| config.election_timeout(5 * SECOND)).await;
-    let long = service.ask(prompt(1, 15)).await;
-    let leader = service.cluster.leader_of(GROUP, service.caller).await;
+    for shutdowns in [1, 2] {
+        let mut service = Service::start_with(3, |config| config.election_timeout(5 * SECOND)).await;
+        let long = service.ask(prompt(1, 15)).await;
+        let leader = service.cluster.leader_of(GROUP, service.caller).await;
 
-    service.cluster.tear_off(leader);
-    let node = service.cluster.take(leader);
-    let mut stopping = node.shutdown();
-    assert!(timeout(SECOND / 2, &mut stopping).await.is_err());
-    service.cluster.network.heal();
+        service.cluster.tear_off(leader);
+        let node = service.cluster.take(leader);
+        let mut stopping = join_all((0..shutdowns).map(|_| node.shutdown()));
+        assert!(timeout(SECOND / 2, &mut stopping).await.is_err());
+        service.cluster.network.heal();
 
-    let asking = async {
-        let began = Instant::now();
-        service.ask(prompt(2, 0)).await;
-        began.elapsed()
-    };
-    let (waited, _) = tokio::join!(asking, stopping);
-    assert!(waited < 4 * SECOND, "a new run has waited for {waited:?}");
-    assert_eq!(service.outcome(1, long).await, Ok(Ok(Text::Whole)));
-    assert_eq!(service.model.tries(1).len(), 1);
+        let asking = async {
+            let began = Instant::now();
+            service.ask(prompt(2, 0)).await;
+            began.elapsed()
+        };
+        let (waited, _) = tokio::join!(asking, stopping);
+        assert!(waited < 4 * SECOND, "a new run has waited for {waited:?}");
+        assert_eq!(service.outcome(1, long).await, Ok(Ok(Text::Whole)));
+        assert_eq!(service.model.tries(1).len(), 1);
+    }
 }
 
 #[tokio::test(start_paused = true)]

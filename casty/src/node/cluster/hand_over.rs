@@ -88,9 +88,14 @@ impl HandOver {
         join_all(moves).await;
     }
 
-    /// Waits for the attempts that this node carries, and [drains](Self::drain_regions) the groups that it still leads.
+    /// Waits for the attempts that this node carries, and drains the groups that it still leads.
     /// The handover has begun at `began`.
     pub(crate) async fn drain(&self, began: Instant) -> Arc<Mutex<Drain>> {
+        let mut shared = self.drain.lock().await;
+        if let Some(drain) = shared.upgrade() {
+            return drain;
+        }
+
         let carrier = self.replicas.carrier();
         let patience = self.replicas.time_to_drain();
         // A slow handover must not push the stop beyond the grace period of its supervisor.
@@ -99,21 +104,23 @@ impl HandOver {
             tracing::info!(allowed = ?patience, "waiting for running attempts of flows before this node stops");
         }
 
-        let mut time_to_drain = patience;
+        let mut is_first = true;
         let drain = loop {
             self.carry_without_leading(deadline).await;
 
             // A handover can take as long as a drain, so a late one would exceed the grace period too.
             tokio::select! {
                 biased;
-                drain = self.drain_and_carry(time_to_drain, deadline) => break drain,
+                drain = self.drain_and_carry(is_first, deadline) => break drain,
                 Ok(()) = timeout_at(began + patience / 2, self.successor_found()) => {}
             }
             self.hand_over_all(&self.core.host().groups()).await;
-            time_to_drain = deadline.duration_since(Instant::now());
+            is_first = false;
         };
 
         carrier.finish(deadline).await;
+        let drain = Arc::new(Mutex::new(drain));
+        *shared = Arc::downgrade(&drain);
         drain
     }
 
@@ -132,14 +139,19 @@ impl HandOver {
         }
     }
 
-    /// Drains the regions, and then waits for the carried attempts until the deadline.
-    async fn drain_and_carry(&self, patience: Duration, deadline: Instant) -> Arc<Mutex<Drain>> {
+    /// Waits for the calls and the handlers that run in the groups which this node still leads, because they may need its actors.
+    /// Then it waits for the carried attempts until the deadline.
+    async fn drain_and_carry(&self, is_first: bool, deadline: Instant) -> Drain {
         let carrier = self.replicas.carrier();
-        let drain = self.drain_regions(patience).await;
-        if !carrier.is_empty() {
-            // A region that was splitting must not start further attempts while the node waits.
-            let mut drain = drain.lock().await;
-            while drain.add(self.replicas.regions().all(), deadline.duration_since(Instant::now())).await {}
+        let time_left = || deadline.duration_since(Instant::now());
+        let patience = if is_first { self.replicas.time_to_drain() } else { time_left() };
+        let mut drain = Drain::begin_beside_others(self.replicas.regions().all(), patience).await;
+        // No other node would handle the sends that are still open.
+        drain.open();
+
+        // A region that was splitting, or that the previous drain still held, must not start further attempts while the node waits.
+        if !is_first || !carrier.is_empty() {
+            while drain.add(self.replicas.regions().all(), time_left()).await {}
             drain.open();
         }
 
@@ -162,20 +174,6 @@ impl HandOver {
         let mut groups = self.core.host().groups();
         groups.retain(|group| leads(group) && self.replicas.regions().get(group.id()).is_some());
         groups
-    }
-
-    /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
-    async fn drain_regions(&self, patience: Duration) -> Arc<Mutex<Drain>> {
-        let mut shared = self.drain.lock().await;
-        if let Some(drain) = shared.upgrade() {
-            return drain;
-        }
-        let drain = Drain::begin_beside_others(self.replicas.regions().all(), patience).await;
-        // No other node would handle the sends that are still open.
-        drain.open();
-        let drain = Arc::new(Mutex::new(drain));
-        *shared = Arc::downgrade(&drain);
-        drain
     }
 
     /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
