@@ -448,8 +448,8 @@ impl CellTask {
         let sends = self.scope.take();
         let write = match access {
             Access::Read if self.asker == Asker::Plain => None,
-            // The run of a deleted entity must not bring it back.
-            Access::Write if !self.ledger().fires_deleted_run() => {
+            // Neither a transient handler nor the run of a deleted entity may bring that entity back.
+            Access::Write if !is_transient && !self.ledger().fires_deleted_run() => {
                 let reply_is_read = self.asker != Asker::Runner;
                 let reveals_state = (has_value && reply_is_read) || !sends.is_empty();
                 let stores = if reveals_state { Stores::Revealed } else { Stores::Changed };

@@ -84,6 +84,11 @@ impl Board {
     }
 
     #[message]
+    fn remove(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.delete();
+    }
+
+    #[message]
     fn pointer(&self) -> u32 {
         self.pointer
     }
@@ -241,6 +246,18 @@ async fn keys_posts_and_reminders_still_take_effect_once() {
     assert_eq!(boards.keyed("a", "key").point(2).await, Ok(1));
     assert_eq!(board.pointer().await, Ok(0));
     assert_eq!(boards.entity("other").pointer().await, Ok(0));
+}
+
+#[tokio::test]
+async fn a_key_does_not_bring_a_deleted_entity_back() {
+    let cluster = TestCluster::start().await;
+    let boards = cluster.entities::<Board>("board").await;
+    boards.entity("a").note(1).await.unwrap();
+    boards.entity("a").remove().await.unwrap();
+
+    assert_eq!(boards.keyed("a", "key").point(1).await, Ok(0));
+    assert_eq!(boards.exists("a").await, Ok(false));
+    assert_eq!(boards.keyed("a", "key").point(1).await, Ok(0));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
