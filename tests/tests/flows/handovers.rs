@@ -140,6 +140,30 @@ async fn a_stopping_leader_hands_over_to_a_successor_that_returns() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stopping_leader_leaves_its_waiting_runs_to_a_successor_that_returns() {
+    let mut service = Service::start_with(3, |config| config.election_timeout(5 * SECOND)).await;
+    service.ask(prompt(1, 15)).await;
+    let leader = service.cluster.leader_of(GROUP, service.caller).await;
+    let on_leader = service.cluster.node(leader).entities::<Assistant>("assistant").start().await.unwrap();
+
+    service.cluster.tear_off(leader);
+    let node = service.cluster.take(leader);
+    let mut stopping = node.shutdown();
+    assert!(timeout(SECOND / 2, &mut stopping).await.is_err());
+
+    // These attempts end within `drain_timeout`, but not within the time that the stopping node has left.
+    let late = |id| Prompt { takes: DRAIN_TIMEOUT - SECOND / 4, ..prompt(id, 0) };
+    let asking =
+        join_all((2..6).map(async |id| (id, on_leader.entity(id.to_string()).answer(late(id)).await.unwrap())));
+    service.cluster.network.heal();
+    let (runs, _) = tokio::join!(asking, stopping);
+    for (id, run) in runs {
+        assert_eq!(service.outcome(id, run).await, Ok(Ok(Text::Whole)));
+        assert_eq!(service.model.tries(id).len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_stopping_node_hands_over_the_groups_that_it_wins_during_its_handover() {
     let mut service = Service::start_with(3, |config| config.groups(12)).await;
     service.cluster.quiet().await;

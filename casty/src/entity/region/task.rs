@@ -231,7 +231,7 @@ impl Task {
             carrier: self.parts.carrier.clone(),
             opening: (leader.term, epoch),
             holds_reminders: self.parts.holds_reminders,
-            course: self.course,
+            course: self.course(),
             commit: Arc::new(move |steps| {
                 let may_wait = has_own_time && steps.iter().all(Step::removes_post);
                 region.input(epoch, if may_wait { Input::Removals(steps) } else { Input::Steps(steps) });
@@ -414,7 +414,15 @@ impl Task {
     fn steer(&mut self, course: Course, reached: Option<oneshot::Sender<()>>) {
         self.course = course;
         if let Some(runner) = &self.runner {
-            runner.steer(course, reached);
+            runner.steer(self.course(), reached);
+        }
+    }
+
+    fn course(&self) -> Course {
+        match self.course {
+            // A stopping node would cut a new attempt off, even if that ends within `drain_timeout`.
+            Course::Running if self.parts.carrier.is_closing() => Course::WindingDown,
+            course => course,
         }
     }
 

@@ -57,6 +57,8 @@ impl Default for Carrier {
 enum Stage {
     #[default]
     Carrying,
+    /// The node has a deadline for its stop, so a new attempt might not get its time.
+    Closing,
     /// The futures are dropped, and the runners learn of that.
     CuttingOff,
     Stopped,
@@ -94,6 +96,15 @@ impl Carrier {
                 () = reports => {}
             }
         });
+    }
+
+    /// Tells the regions of this node to leave new attempts to their next leaders.
+    pub(crate) fn close(&self) {
+        self.stage.send_modify(|stage| *stage = Stage::Closing.max(*stage));
+    }
+
+    pub(crate) fn is_closing(&self) -> bool {
+        *self.stage.borrow() >= Stage::Closing
     }
 
     pub(crate) fn is_empty(&self) -> bool {

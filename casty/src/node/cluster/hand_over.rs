@@ -100,6 +100,7 @@ impl HandOver {
         let patience = self.replicas.time_to_drain();
         // A slow handover must not push the stop beyond the grace period of its supervisor.
         let deadline = (Instant::now() + patience).min(began + patience * 3 / 2);
+        carrier.close();
         if !carrier.is_empty() {
             tracing::info!(allowed = ?patience, "waiting for running attempts of flows before this node stops");
         }
