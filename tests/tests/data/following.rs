@@ -14,9 +14,12 @@ use casty::testkit::TestCluster;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, insecure, node, ready};
 use futures_util::future::join_all;
 use tempfile::TempDir;
-use tokio::time::{Instant, interval, timeout};
+use tokio::time::{Instant, interval, sleep, timeout};
 
 use crate::library::swept;
+
+/// The time of `Slowly`, on the paused clock.
+const SLOW_READ: Duration = Duration::from_millis(2);
 
 #[persistent(lines, is_locked, maps(lines))]
 #[derive(Default)]
@@ -87,6 +90,12 @@ impl Room {
     #[message]
     fn fragile(&self, from: u64, fails: bool) -> Page<u64> {
         assert!(!fails, "as the test wants");
+        self.since(from)
+    }
+
+    #[message]
+    async fn slowly(&self, from: u64) -> Page<u64> {
+        sleep(SLOW_READ).await;
         self.since(from)
     }
 
@@ -265,6 +274,27 @@ async fn followers_from_different_cursors_come_to_share_reads_and_a_slow_one_rea
     tokio::join!(followers, writer);
     assert_eq!(lobby.count_reads().await, Ok(40));
     expect(&mut slow, 1..100).await;
+}
+
+#[tokio::test]
+async fn followers_that_catch_up_do_not_delay_one_at_the_end() {
+    let (_cluster, rooms, lobby) = start().await;
+    lobby.say(0..300).await.unwrap();
+    let slowly = |key| rooms.follow("lobby", Cursor::at(key), |from| Slowly { from });
+    let mut live = slowly(299);
+    expect(&mut live, 299..300).await;
+
+    let catching_up = join_all((0..299).map(async |key| expect(&mut slowly(key), key..301).await));
+    let delay = async {
+        // This waits behind the first of their reads.
+        lobby.count_reads().await.unwrap();
+        lobby.say(300..301).await.unwrap();
+        let written = Instant::now();
+        expect(&mut live, 300..301).await;
+        written.elapsed()
+    };
+    let (_, delay) = tokio::join!(catching_up, delay);
+    assert!(delay < 50 * SLOW_READ, "the line has arrived after {delay:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,8 +4,11 @@
 //! followers once. Followers with different cursors thereby reach the same end of the map, and share a read from then
 //! on.
 //!
+//! Followers that catch up get only a few reads in each round, so that they don't delay those at the end of the map.
+//!
 //! A follower only joins a read that has not been sent yet, so its pages never go back in time.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -38,8 +41,11 @@ pub(super) struct Reading {
     pub(super) answer: Answer,
 }
 
-/// Reads by the tags and bodies of their messages. The result is `None` if the router has closed.
-type Reads = StableMap<(u32, Bytes), Arc<SetOnce<Option<Reading>>>>;
+/// The tag and the body of a message.
+type Read = (u32, Bytes);
+
+/// The result of a read, which is `None` if the router has closed.
+type Awaited = Arc<SetOnce<Option<Reading>>>;
 
 struct Reader {
     path: EntityPath,
@@ -50,10 +56,13 @@ struct Reader {
 #[derive(Default)]
 struct Queue {
     changes: u64,
-    /// The reads that are sent next.
-    due: Reads,
+    /// The reads at the end of the map that are sent next.
+    due: StableMap<Read, Awaited>,
     /// The reads that wait for a change.
-    parked: Reads,
+    parked: StableMap<Read, Awaited>,
+    /// The reads of followers that catch up, which join the backlog when that is empty.
+    behind: StableMap<Read, Awaited>,
+    backlog: VecDeque<(Read, Awaited)>,
     is_closed: bool,
 }
 
@@ -70,8 +79,8 @@ impl SharedReads {
         shared
     }
 
-    /// Sends a message as soon as more than `seen` changes are known, so with 0 at once. Returns `None` if the node or
-    /// client has stopped.
+    /// Sends a message as soon as more than `seen` changes are known. A follower that catches up passes 0. Returns
+    /// `None` if the node or client has stopped.
     pub(super) async fn read(&self, tag: u32, body: Bytes, seen: u64) -> Option<Reading> {
         let result = {
             let mut queue = self.reader.queue.lock();
@@ -82,7 +91,8 @@ impl SharedReads {
                 queue.parked.entry((tag, body)).or_default().clone()
             } else {
                 self.reader.has_due.notify_one();
-                queue.due.entry((tag, body)).or_default().clone()
+                let reads = if seen == 0 { &mut queue.behind } else { &mut queue.due };
+                reads.entry((tag, body)).or_default().clone()
             }
         };
         result.wait().await.clone()
@@ -102,6 +112,26 @@ impl Drop for SharedReads {
     }
 }
 
+impl Queue {
+    /// Takes the reads that are sent together.
+    fn next_round(&mut self, has_changed: bool) -> Vec<(Read, Awaited)> {
+        // Followers come and go while an entity is idle.
+        self.parked.retain(|_, result| Arc::strong_count(result) > 1);
+        let mut reads = Vec::new();
+        if has_changed {
+            self.changes += 1;
+            reads.extend(self.parked.drain());
+        }
+        reads.extend(self.due.drain());
+
+        if self.backlog.is_empty() {
+            self.backlog.extend(self.behind.drain());
+        }
+        reads.extend(self.backlog.drain(..self.backlog.len().min(SHARED_READS_MAX)));
+        reads
+    }
+}
+
 impl Reader {
     async fn run(self: Arc<Self>) {
         let mut changes = answers(self.path.clone(), Ok(Question::Change));
@@ -118,7 +148,8 @@ impl Reader {
 
         let mut queue = self.queue.lock();
         queue.is_closed = true;
-        for result in queue.due.values().chain(queue.parked.values()) {
+        let backlog = queue.backlog.iter().map(|(_, result)| result);
+        for result in backlog.chain(queue.behind.values()).chain(queue.due.values()).chain(queue.parked.values()) {
             _ = result.set(None);
         }
     }
@@ -126,14 +157,10 @@ impl Reader {
     async fn send_reads(&self, has_changed: bool) {
         let (changes, reads) = {
             let mut queue = self.queue.lock();
-            // Followers come and go while an entity is idle.
-            queue.parked.retain(|_, result| Arc::strong_count(result) > 1);
-            let mut reads = Vec::new();
-            if has_changed {
-                queue.changes += 1;
-                reads.extend(queue.parked.drain());
+            let reads = queue.next_round(has_changed);
+            if !queue.backlog.is_empty() || !queue.behind.is_empty() {
+                self.has_due.notify_one();
             }
-            reads.extend(queue.due.drain());
             (queue.changes, reads)
         };
 
