@@ -211,6 +211,12 @@ async fn a_rollout_without_a_canary_ends_balanced_and_its_rollback_can_take_all_
     let back = rollout.replace(3, "v1", old::program()).await;
     rollout.monitor().start_canary(&back, NonZeroUsize::MAX).await.unwrap();
     assert_eq!(rollout.programs().await, ["old"]);
+
+    // The other nodes still send the messages of the bad release.
+    let note = rollout.accounts().await.entity("0").ask(GetNote).await;
+    sleep(A_WHILE).await;
+    assert_eq!(rollout.programs().await, ["old"]);
+    assert!(matches!(note, Err(AskError::Unavailable { .. })), "{note:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,6 +7,7 @@ use super::types::{Accepted, Location, Requests};
 use super::{CellKey, Leaving, Opening, Ready, Starting, Surroundings};
 use crate::base::{EntityId, NodeKey, label, line};
 use crate::codec::fields::version_of;
+use crate::entity::controls::Rank;
 use crate::entity::programs::Lack;
 use crate::entity::protocol::Outcome;
 use crate::entity::region::search::LeaderSearch;
@@ -166,7 +167,7 @@ impl Starts {
                 .retain(|node| !programs.has_heard(*node) || programs.version_of(*node, entity_type).is_some_and(runs));
         }
         if lack == Lack::Type {
-            self.drop_stopped(&mut candidates);
+            self.obey_operator(&mut candidates);
         }
         self.leave_to(&candidates, now, ready) || self.is_passing_on || self.leaving.is_some()
     }
@@ -202,13 +203,18 @@ impl Starts {
             return false;
         };
         let mut able = self.node.able_voters(entity_type, Lack::Handler(tag));
-        self.drop_stopped(&mut able);
+        self.obey_operator(&mut able);
         self.leave_to(&able, now, ready)
     }
 
-    /// Removes the nodes whose build an operator has stopped. A new message or type must not bring all other work back to them.
-    fn drop_stopped(&self, nodes: &mut Vec<NodeKey>) {
-        nodes.retain(|node| !self.node.types().steering().is_stopped(*node));
+    /// Removes the nodes from which an operator has taken this group. A new message or type must not bring all other work back to them.
+    fn obey_operator(&self, nodes: &mut Vec<NodeKey>) {
+        let steering = self.node.types().steering();
+        if steering.rank(self.opening.leader.node, Some(self.opening.group)) == Rank::Canary {
+            // In a rollback, the canary runs the earlier program, and the other nodes the bad one.
+            nodes.clear();
+        }
+        nodes.retain(|node| !steering.is_stopped(*node));
     }
 
     /// Hands the group to one of these voters. Returns `false` if there is none, if they have just had their turn, or if the node stops

@@ -166,7 +166,7 @@ impl Monitor {
 
     /// Makes a node the canary, and moves up to this many of its groups with entities to it. If the cluster has one
     /// such group, the canary gets all the traffic. It replaces an earlier canary, and loses the groups when it
-    /// restarts.
+    /// restarts. Calls that need a handler or a type that the canary lacks fail, instead of moving their group away.
     ///
     /// Without this, a new [build](crate::cluster::NodeConfig::build) leads only where no earlier one can: the other
     /// voters are gone, or a request needs a handler, a type or a version that they lack.
