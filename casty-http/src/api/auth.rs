@@ -22,7 +22,8 @@ use crate::watched::FileError;
 /// Decides who may call an [`Api`](super::Api), and names the caller. Each name has its own idempotency keys, and
 /// handlers get it from [`Ctx::caller`](casty::Ctx::caller).
 ///
-/// An open stream is checked again every 15 seconds, so it ends after its token is revoked.
+/// An open stream is checked again every 15 seconds, so it ends after its token is revoked. It also ends if that check
+/// takes another 15 seconds.
 #[derive(Clone)]
 pub struct Auth(Check);
 

@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
 use http::{HeaderMap, Method};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::auth::{Auth, Call};
@@ -32,6 +32,8 @@ pub(super) const EVENT_STREAMS_MAX: usize = 256;
 
 /// How often a stream checks its caller again, and sends a comment so that proxies keep it open.
 const COMMENT_PERIOD: Duration = Duration::from_secs(15);
+
+const COMMENT: &[u8] = b":\n\n";
 
 /// The streams of an `Api`.
 #[derive(Clone)]
@@ -130,6 +132,7 @@ pub enum Event {
     Entry(Cursor, Answer),
     /// A gap or a reset, by its name.
     Jump(&'static str, Cursor),
+    Comment,
 }
 
 struct Events {
@@ -151,7 +154,9 @@ impl Events {
         }
 
         self.next_comment.as_mut().reset(Instant::now() + COMMENT_PERIOD);
-        let Err(problem) = self.auth.admit(&self.call).await else { return Some(Bytes::from_static(b":\n\n")) };
+        // A check that hangs would leave the stream open and silent, so its browser would never reconnect.
+        let admitted = timeout(COMMENT_PERIOD, self.auth.admit(&self.call)).await.ok()?;
+        let Err(problem) = admitted else { return Some(COMMENT.into()) };
         self.closed.cancel();
         Some(problem_event(None, problem))
     }
@@ -160,6 +165,7 @@ impl Events {
         let (id, answer) = match item {
             Event::Answer(answer) => (None, answer),
             Event::Entry(cursor, answer) => (Some(cursor), answer),
+            Event::Comment => return COMMENT.into(),
             // A browser ignores an event without data.
             Event::Jump(name, cursor) => {
                 return event(Some(cursor), &format!("event: {name}\n"), cursor.key().to_string().as_bytes());

@@ -37,8 +37,8 @@ use casty::cluster::{Propagator, TraceContext, with_caller};
 use casty::durable::Key;
 use casty::text::{label, line};
 use casty::{AskError, BoxError};
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -52,8 +52,8 @@ pub use self::auth::{Auth, Call, Denied};
 pub use self::callers::Callers;
 use self::cors::Origins;
 pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
-use self::events::Streams;
 pub(crate) use self::events::{EVENT_STREAM, Refusal};
+use self::events::{Event, Streams};
 use self::fault::Fault;
 pub use self::fault::RouteError;
 pub use self::flows::JsonOutcome;
@@ -383,7 +383,9 @@ impl Config {
                 return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, message)?);
             }
             Action::Follow(follow) => {
-                return self.streams.open(&self.auth, caller, call.clone(), follow(id, follow::cursor(head)?));
+                // There may be no entry to send, and some browsers report a stream as open only after its first byte.
+                let items = stream::iter([Event::Comment]).chain(follow(id, follow::cursor(head)?));
+                return self.streams.open(&self.auth, caller, call.clone(), items.boxed());
             }
             Action::Find(find) => {
                 let query = head.uri.query().unwrap_or_default();

@@ -58,6 +58,7 @@ async fn start() -> (Node, EntityRef<Room>, Served) {
 async fn follow(served: &Served, route: &str, last_id: &str) -> Connection {
     let mut stream = Connection::open(served.address).await;
     stream.call(&request(&format!("GET /room/ann/{route}"), &[&format!("last-event-id: {last_id}")], "")).await.ok();
+    assert_eq!(stream.event().await.unwrap(), ":\n\n");
     stream
 }
 

@@ -112,6 +112,23 @@ async fn a_quiet_stream_has_comments_and_ends_when_its_caller_loses_access() {
 }
 
 #[tokio::test]
+async fn a_stream_ends_if_the_check_of_its_caller_hangs() {
+    let (_node, accounts) = bank::start(bank::config()).await;
+    let has_answered = Arc::new(AtomicBool::new(false));
+    let auth = Auth::custom(move |_| {
+        let hangs = has_answered.swap(true, Ordering::Relaxed);
+        async move { if hangs { std::future::pending().await } else { Ok(String::new()) } }
+    });
+    let request = http::Request::get("/account/ann/balances").body(String::new()).unwrap();
+    let mut body = Api::new(auth).add(routes(&accounts)).call(request).await.unwrap().into_body();
+    in_time(body.frame()).await.unwrap().unwrap();
+
+    tokio::time::pause();
+    let end = tokio::time::timeout(Duration::from_secs(31), body.frame()).await;
+    assert!(matches!(end, Ok(None)), "{end:?}");
+}
+
+#[tokio::test]
 async fn a_stream_and_a_key_outlive_a_hand_over() {
     let mut nodes: Vec<Node> = Vec::new();
     for _ in 0..3 {
