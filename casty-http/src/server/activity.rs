@@ -65,6 +65,8 @@ pub(super) struct Activity {
     waker: Option<Waker>,
     /// The place among the connections with streams, which all its streams share.
     stream_place: Weak<OwnedSemaphorePermit>,
+    /// The open requests that a stop ends at once.
+    streams: usize,
     /// Whether the output may hold events, even if their stream has ended.
     has_streamed: bool,
     upgraded: Option<Upgraded>,
@@ -100,6 +102,7 @@ impl Activity {
             is_http2: false,
             waker: None,
             stream_place: Weak::new(),
+            streams: 0,
             has_streamed: false,
             upgraded: None,
         }))
@@ -111,7 +114,7 @@ impl Activity {
         if self.is_http2 || is_upgraded {
             self.waker.get_or_insert_with(|| waker.clone());
         }
-        let has_only_streams = self.has_streamed && self.open == self.stream_place.strong_count();
+        let has_only_streams = self.has_streamed && self.open == self.streams;
         match (self.stalled_since, stopped_at) {
             (_, Some(stopped_at)) if is_upgraded => Some(stopped_at + LAST_WORDS_TIMEOUT),
             // The end of the stream cannot be sent.
@@ -186,6 +189,7 @@ impl Drop for CutOff {
 pub(super) struct OpenRequest {
     shared: Shared,
     stream_place: Option<Arc<OwnedSemaphorePermit>>,
+    is_stream: bool,
 }
 
 impl OpenRequest {
@@ -195,7 +199,7 @@ impl OpenRequest {
         // With HTTP/1.1, a client sends its next request after it has read the stream.
         activity.has_streamed &= activity.is_http2;
         drop(activity);
-        Self { shared, stream_place: None }
+        Self { shared, stream_place: None, is_stream: false }
     }
 
     /// Counts the connection as one with a stream. Returns `false` if there is no place for that.
@@ -204,9 +208,16 @@ impl OpenRequest {
         let new_place = || places.clone().try_acquire_owned().ok().map(Arc::new);
         let Some(place) = activity.stream_place.upgrade().or_else(new_place) else { return false };
         activity.stream_place = Arc::downgrade(&place);
-        activity.has_streamed = true;
         self.stream_place = Some(place);
         true
+    }
+
+    /// Notes that the response is a stream which ends when the server stops.
+    pub(super) fn stream(&mut self) {
+        let mut activity = self.shared.lock();
+        activity.streams += 1;
+        activity.has_streamed = true;
+        self.is_stream = true;
     }
 
     /// Notes that the route takes the connection over after this response.
@@ -220,6 +231,7 @@ impl Drop for OpenRequest {
     fn drop(&mut self) {
         let mut activity = self.shared.lock();
         (activity.open, activity.may_discard) = (activity.open - 1, true);
+        activity.streams -= usize::from(self.is_stream);
         (activity.since, activity.idle_timeout) = (Instant::now(), KEEP_ALIVE_TIMEOUT);
         activity.wake();
     }

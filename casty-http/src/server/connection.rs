@@ -39,6 +39,10 @@ const HTTP2_STREAMS_MAX: u32 = 256;
 /// When the system begins to probe a silent connection. A WebSocket may have no traffic that would show that its client is gone.
 const PROBES: TcpKeepalive = TcpKeepalive::new().with_time(Duration::from_secs(60));
 
+/// The most unsent bytes in a socket. Linux would queue megabytes, and report no progress while a slow client reads them.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES: u32 = 16 << 10;
+
 /// Serves a socket until the connection ends.
 pub(super) async fn serve(
     socket: TcpStream,
@@ -49,6 +53,8 @@ pub(super) async fn serve(
 ) {
     let _ = socket.set_nodelay(true);
     let _ = SockRef::from(&socket).set_tcp_keepalive(&PROBES);
+    #[cfg(target_os = "linux")]
+    let _ = SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES);
     let io: Box<dyn Io> = match tls {
         None => Box::new(socket),
         Some(tls) => match timeout(HEAD_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|late| Err(late.into())) {
@@ -303,6 +309,17 @@ mod tests {
             }
             assert!(timeout(Duration::from_secs(3), connection).await.is_ok(), "the server waits for the stream");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stop_waits_for_events_that_do_not_answer_a_get() {
+        let stop = CancellationToken::new();
+        let (mut client, connection) = connect_http2(&stop).await;
+        let request = http::Request::options("http://localhost/events").body(String::new()).unwrap();
+        let _answer = client.send_request(request).await.unwrap();
+
+        stop.cancel();
+        assert!(timeout(Duration::from_secs(10), connection).await.is_err(), "the server has cut the answer off");
     }
 
     #[tokio::test(start_paused = true)]

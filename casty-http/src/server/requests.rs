@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use futures_util::future::BoxFuture;
-use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST};
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, VARY};
 use http::{HeaderValue, Method, Request, StatusCode, Version};
 use http_body::Body as _;
 use hyper::body::Incoming;
@@ -16,7 +16,7 @@ use super::activity::{ObservedBody, OpenRequest, TimedBody};
 use crate::api::{EVENT_STREAM, Refusal};
 use crate::body::Body;
 use crate::meters::ServerMeters;
-use crate::problem::{Limit, Problem};
+use crate::problem::{Applied, Limit, Problem};
 
 /// The most requests over HTTP/2 that wait for their responses. With HTTP/1.1, each connection has only one.
 const HTTP2_REQUESTS_MAX: usize = 4_096;
@@ -82,8 +82,16 @@ impl Requests {
 
         let mut length = Length::of(&method, &response);
         if length != Length::Ordinary && !open.take_stream_place(&self.stream_places) {
-            response = refuse("open the stream", Limit::StreamConnections(self.streams_max));
+            let mut problem = Problem::at_limit("open the stream", Limit::StreamConnections(self.streams_max));
+            if length == Length::Answer {
+                // The route has already run.
+                problem = problem.applied(Applied::Unknown);
+            }
+            response = with_cors_of(&response, refusal.respond(problem));
             length = Length::Ordinary;
+        }
+        if length == Length::Stream {
+            open.stream();
         }
         if length == Length::Socket {
             open.upgrade();
@@ -103,8 +111,10 @@ impl Requests {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Length {
     Ordinary,
-    /// Events without an end. Its client connects again, which it would not do after a POST.
+    /// Events without an end. A stop ends them, because their client connects again.
     Stream,
+    /// Events that answer a POST or the like. Their client would not ask again, so a stop waits for them.
+    Answer,
     /// The route takes the connection over.
     Socket,
 }
@@ -117,8 +127,23 @@ impl Length {
         let content_type = response.headers().get(CONTENT_TYPE);
         let has_events = content_type.is_some_and(|value| value.as_bytes().starts_with(EVENT_STREAM.as_bytes()));
         let is_endless = has_events && response.body().size_hint().exact().is_none();
-        if is_endless && method == Method::GET { Self::Stream } else { Self::Ordinary }
+        match *method {
+            _ if !is_endless => Self::Ordinary,
+            Method::HEAD => Self::Ordinary,
+            Method::GET => Self::Stream,
+            _ => Self::Answer,
+        }
     }
+}
+
+/// Lets the pages that could have read a response read the refusal that replaces it.
+fn with_cors_of(replaced: &Response, mut refusal: Response) -> Response {
+    for (name, value) in replaced.headers() {
+        if name == VARY || name.as_str().starts_with("access-control-") {
+            refusal.headers_mut().append(name, value.clone());
+        }
+    }
+    refusal
 }
 
 /// Gives a request one header `Host` and one header `Cookie`, as services expect them (RFC 9113, 8.2.3 and 8.3.1).

@@ -41,7 +41,8 @@ async fn socket(Extension(stopping): Extension<Stopping>, request: Request) -> R
 /// Sends one event, and never ends.
 async fn events() -> Response {
     let events = stream::iter([Ok::<_, Infallible>("data: 1\n\n")]).chain(stream::pending());
-    ([("content-type", "text/event-stream; charset=utf-8")], Body::from_stream(events)).into_response()
+    let headers = [("content-type", "text/event-stream; charset=utf-8"), ("access-control-allow-origin", "*")];
+    (headers, Body::from_stream(events)).into_response()
 }
 
 fn router() -> Router {
@@ -115,6 +116,50 @@ async fn sockets_and_streams_count_as_connections_and_leave_room_for_requests() 
 
     drop(long.remove(0));
     eventually(async || (open(&served, "GET /echo", &UPGRADE).await.0 == 101).then_some(())).await;
+}
+
+#[tokio::test]
+async fn streams_that_answer_a_post_leave_room_for_requests() {
+    let served = Served::new(bind().await.connections_max(8), router());
+    let mut answers = Vec::new();
+    for _ in 0..7 {
+        let (status, answer) = open(&served, "POST /events", &[]).await;
+        assert_eq!(status, 200);
+        answers.push(answer);
+    }
+
+    let mut last = Connection::open(served.address).await;
+    let refused = last.call(&request("POST /events", &[], "")).await;
+    assert_eq!(refused.status, 503);
+    assert_eq!(refused.problem(), "503 unavailable unknown");
+    assert_eq!(refused.headers["access-control-allow-origin"], "*");
+    assert_eq!(last.call(&request("GET /", &[], "")).await.ok(), "ok");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_server_stays_close_to_a_slow_reader() {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    let sent = Arc::new(AtomicUsize::new(0));
+    let counter = sent.clone();
+    let chunks = stream::repeat_with(move || {
+        counter.fetch_add(4_096, Ordering::Relaxed);
+        Ok::<_, Infallible>("x".repeat(4_096))
+    });
+    let router = Router::new().route("/", get(async move || Body::from_stream(chunks)));
+    let served = Served::new(bind().await, router);
+
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(128 << 10).unwrap();
+    let mut socket = socket.connect(served.address).await.unwrap();
+    socket.write_all(request("GET /", &[], "").as_bytes()).await.unwrap();
+    for read in (0..8 << 20).step_by(1_024) {
+        in_time(socket.read_exact(&mut [0; 1_024])).await.unwrap();
+        let ahead = sent.load(Ordering::Relaxed).saturating_sub(read);
+        assert!(ahead < 1 << 20, "the server is {ahead} bytes ahead");
+    }
 }
 
 #[tokio::test]
