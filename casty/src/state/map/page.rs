@@ -59,6 +59,9 @@ impl<V> Page<V> {
     }
 
     /// Returns the position behind this page. To follow only new entries, start at that of `page(u64::MAX, 1)`.
+    ///
+    /// A map gets its identity when its first entry is committed. If the handler that pushes that entry also returns a
+    /// cursor, a follower that starts there gets a `Reset` and the whole map.
     pub fn cursor(&self) -> Cursor {
         self.extent.cursor_at(self.extent.next)
     }
