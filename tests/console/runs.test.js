@@ -161,7 +161,7 @@ withMock('the page of a run has its steps and undos, and follows the run', async
 
   await page.goto(mock.url + address(UNDOING));
   await sees(page, 'main', 'This run is stuck. The undo of hold keeps failing.', 'the deadline passed', 'undone after the later steps',
-    'Undo in progress. 9 failures the bank refuses the void in doubt', 'Undone at 13:56:40.');
+    'Undo in progress. 9 failures the bank refuses the void in doubt', 'Undone at 13:56:40. undone');
   await page.goto(mock.url + address(CANCELLED));
   await sees(page, 'main', 'Cancellation was forced.', 'after 4 min', 'Not undone: its undo was skipped', 'Not undone: it has no undo');
   mock.runs = [];

@@ -33,10 +33,10 @@ withMock('a failed run shows its error, its input, its origin and the wait that 
   assert.deepEqual(await page.locator('.time i').evaluateAll((bars) => bars.map((bar) => bar.className)), ['ok', 'degraded']);
 
   await update(mock, {
-    steps: [step(1, 'call', 'bank.Book', { state: 'refused' })],
+    steps: [step(1, 'call', 'bank.Book', { state: 'refused', error: 'sold out' })],
     started_by: { kind: 'run', handler: 'bank.Renew', reminder: null, run: { type: 'payout', id: 'po-1', run: runId(9) } },
   });
-  await sees(page, '.outcome', 'payout/po-1187 rejected step 1 (call Book)');
+  await sees(page, '.outcome', 'payout/po-1187 rejected step 1 (call Book). sold out');
   assert.equal(await page.getByRole('link', { name: 'a run of' }).getAttribute('href'), `#/run?type=payout&id=po-1&run=${runId(9)}`);
 });
 

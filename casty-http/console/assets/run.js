@@ -90,6 +90,7 @@ function targetPauses(read, report) {
 /** @param {StepDetails} step */
 function stepState(step) {
   if (step.has_timed_out) return 'timed out';
+  if (step.state === 'ended' && step.undo?.state === 'done') return 'undone';
   return step.is_paused ? 'target paused' : step.state;
 }
 

@@ -63,7 +63,9 @@ function ending(read) {
 
   const step = stepInText(last);
   if (last.has_timed_out) return html`The run ${verb} after ${step} timed out.`;
-  if (last.state === 'refused' && last.target_type) return html`The run ${verb} after ${target(last)} rejected ${step}.`;
+  if (last.state === 'refused' && last.target_type) {
+    return html`The run ${verb} after ${target(last)} rejected ${step}. <code class="cause">${last.error}</code>`;
+  }
   return html`The run ${verb} ${last.state === 'ended' ? 'after' : 'at'} ${step}.`;
 }
 
