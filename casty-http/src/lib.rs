@@ -24,8 +24,6 @@ pub mod manual {}
 /// Compiles the code in the other pages of the repository.
 #[cfg(doctest)]
 mod pages {
-    #[doc = include_str!("../../docs/deploy.md")]
-    struct Deploy;
     #[doc = include_str!("../../docs/configuration.md")]
     struct Configuration;
     #[doc = include_str!("../../docs/metrics.md")]
