@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::sync::OnceLock;
 
 use casty_launcher::free_ports;
 use tempfile::{NamedTempFile, TempDir};
@@ -26,6 +27,12 @@ pub struct Postgres {
     folder: TempDir,
     /// The port for clients with TLS.
     port: Option<u16>,
+}
+
+/// A file with its content, or a folder, relative to the folder of a server.
+struct Entry {
+    path: PathBuf,
+    content: Option<Vec<u8>>,
 }
 
 impl Postgres {
@@ -55,15 +62,51 @@ impl Postgres {
             lacks("PostgreSQL", ".ci/postgres");
             return None;
         };
-        let server = Self { programs, folder: TempDir::new().expect("a folder"), port: None };
-        if is_root() {
-            chown(server.folder.path(), Some(NOBODY), Some(NOBODY)).expect("the owner of a folder is changed");
+        let server = Self::empty(programs);
+
+        // `initdb` takes more CPU time than most tests, so it runs once in each process.
+        static INITIAL_FILES: OnceLock<Vec<Entry>> = OnceLock::new();
+        for entry in INITIAL_FILES.get_or_init(|| Self::empty(server.programs.clone()).initialize()) {
+            let path = server.folder().join(&entry.path);
+            match &entry.content {
+                Some(content) => server.write(&path, content),
+                None => {
+                    fs::create_dir(&path).expect("a folder is created");
+                    give_to_server(&path, 0o700);
+                }
+            }
         }
-        server.run(
-            "initdb",
-            &["-U", "casty", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "-D", &server.data()],
-        );
         Some(server)
+    }
+
+    /// Creates a folder without data.
+    fn empty(programs: PathBuf) -> Self {
+        let folder = TempDir::new().expect("a folder");
+        give_to_server(folder.path(), 0o700);
+        Self { programs, folder, port: None }
+    }
+
+    /// Runs `initdb`, and returns what it has created. Each folder comes before its entries.
+    fn initialize(self) -> Vec<Entry> {
+        self.run(
+            "initdb",
+            &["-U", "casty", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "-D", &self.data()],
+        );
+
+        let mut entries = Vec::new();
+        let mut unread = vec![PathBuf::from("data")];
+        while let Some(path) = unread.pop() {
+            let source = self.folder().join(&path);
+            if source.is_dir() {
+                for child in fs::read_dir(source).expect("a folder is read") {
+                    unread.push(path.join(child.expect("a folder is read").file_name()));
+                }
+                entries.push(Entry { path, content: None });
+            } else {
+                entries.push(Entry { path, content: Some(fs::read(source).expect("a file is read")) });
+            }
+        }
+        entries
     }
 
     /// Returns the connection settings for clients that use the socket.
@@ -142,12 +185,9 @@ impl Postgres {
     }
 
     /// Writes a file that only the server can read.
-    fn write(&self, file: &Path, text: &str) {
-        fs::write(file, text).expect("a file is written");
-        fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("the permissions of a file are changed");
-        if is_root() {
-            chown(file, Some(NOBODY), Some(NOBODY)).expect("the owner of a file is changed");
-        }
+    fn write(&self, file: &Path, content: impl AsRef<[u8]>) {
+        fs::write(file, content).expect("a file is written");
+        give_to_server(file, 0o600);
     }
 
     fn run(&self, program: &str, arguments: &[&str]) {
@@ -187,6 +227,14 @@ fn programs() -> Option<PathBuf> {
     let mut versions: Vec<_> = versions.collect();
     versions.sort();
     versions.into_iter().rev().chain(env::split_paths(&path)).find(has)
+}
+
+/// Makes the server's user the owner of a file or folder, with these permissions.
+fn give_to_server(path: &Path, mode: u32) {
+    fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("the permissions are changed");
+    if is_root() {
+        chown(path, Some(NOBODY), Some(NOBODY)).expect("the owner is changed");
+    }
 }
 
 /// Returns whether this process runs as root, so that the server needs another user.
