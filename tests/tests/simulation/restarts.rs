@@ -49,3 +49,22 @@ fn a_node_that_shuts_down_delays_no_call_by_an_election() {
     assert!(waits.iter().filter(|wait| **wait > DELAY_MAX).count() <= 1, "{waits:?}");
     assert!(waits.iter().all(|wait| *wait <= DELAY_MAX + SLOW_MESSAGE), "{waits:?}");
 }
+
+#[test]
+fn a_client_goes_on_only_while_its_node_accepts_requests() {
+    let faults = Faults::none().with(FaultKind::Restart).every(Duration::from_secs(1)).longest(Duration::from_secs(1));
+    Sim::new(3).faults(faults).lasting(Duration::from_secs(4)).run(0..1, |run| {
+        run.client(|client| async move {
+            let Ok(accounts) = client.node().entities::<Account>("account").start().await else { return };
+            while client.goes_on() {
+                // A node that stops refuses new requests while it waits for its open sends.
+                if let Err(error) = accounts.entity("one").send(Deposit { amount: 1 }).await
+                    && client.goes_on()
+                {
+                    return client.violates("the node accepts requests", error.to_string());
+                }
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        });
+    });
+}

@@ -84,25 +84,6 @@ fn a_node_leaves_although_its_state_takes_longer_to_copy_than_it_waits_for_progr
     });
 }
 
-#[test]
-fn a_client_goes_on_only_while_its_node_accepts_requests() {
-    let faults = Faults::none().with(FaultKind::Restart).every(Duration::from_secs(1)).longest(Duration::from_secs(1));
-    Sim::new(3).faults(faults).lasting(Duration::from_secs(4)).run(0..1, |run| {
-        run.client(|client| async move {
-            let Ok(parts) = client.node().entities::<Part>("part").start().await else { return };
-            while client.goes_on() {
-                // A node that stops refuses new requests while it waits for its open sends.
-                if let Err(error) = parts.entity("one").send(Fill).await
-                    && client.goes_on()
-                {
-                    return client.violates("the node accepts requests", error.to_string());
-                }
-                tokio::time::sleep(STEP).await;
-            }
-        });
-    });
-}
-
 /// Runs a cluster whose nodes are 150 ms away from each other. Fails if a group loses its leader, or if a request is not answered.
 fn run_distant_nodes(timeouts: Option<(Duration, Duration)>) -> Result<(), String> {
     let mut sim = Sim::new(3).lasting(Duration::from_secs(30));
