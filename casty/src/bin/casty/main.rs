@@ -22,9 +22,9 @@ use clap_complete::Shell;
 
 use output::{Exit, Failure};
 
-/// Tools for casty clusters
+/// Distributed actors for Rust: typed, replicated, and checked at compile time
 #[derive(Parser)]
-#[command(name = "casty", version, about)]
+#[command(name = "casty", bin_name = "casty", version)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,

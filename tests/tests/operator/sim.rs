@@ -4,7 +4,8 @@ use std::process::Command;
 
 /// Returns the exit code and the output.
 fn sim(arguments: &str) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_casty")).arg("sim").args(arguments.split(' ')).output().unwrap();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_casty-test-command")).arg("sim").args(arguments.split(' ')).output().unwrap();
     (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
 

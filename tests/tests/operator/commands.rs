@@ -565,7 +565,11 @@ fn config_refuses_the_http_settings_that_run_refuses() {
     let folder = Folder::new();
     for (key, value) in [("api", "8080"), ("admin", "http://localhost:9001"), ("shutdown_delay", "5M")] {
         let file = folder.write("casty.toml", format!("[http]\n{key} = '{value}'"));
-        let ran = std::process::Command::new(env!("CARGO_BIN_EXE_casty")).arg("config").arg(file).output().unwrap();
+        let ran = std::process::Command::new(env!("CARGO_BIN_EXE_casty-test-command"))
+            .arg("config")
+            .arg(file)
+            .output()
+            .unwrap();
         let errors = String::from_utf8_lossy(&ran.stderr);
         assert!(ran.status.code() == Some(1) && errors.contains(&format!("http.{key}")), "{errors}");
     }

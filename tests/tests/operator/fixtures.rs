@@ -22,7 +22,7 @@ pub(crate) struct Fixture {
 
 impl Fixture {
     pub(crate) fn read(name: &str) -> Self {
-        let path = format!("{}/../tests/fixtures/admin/{name}.json", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("{}/fixtures/admin/{name}.json", env!("CARGO_MANIFEST_DIR"));
         serde_json::from_slice(&fs::read(&path).expect(&path)).unwrap()
     }
 }

@@ -15,7 +15,7 @@ async fn node(number: usize, seed: &str) -> Node {
 }
 
 async fn casty(arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_casty"));
+    let mut command = Command::new(env!("CARGO_BIN_EXE_casty-test-command"));
     command.arg("recover").args(arguments);
     spawn_blocking(move || command.output()).await.unwrap().unwrap()
 }

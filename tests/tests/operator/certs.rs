@@ -24,7 +24,7 @@ impl Folder {
 
     /// Runs `casty certs` with this folder.
     fn certs(&self, arguments: &[&str]) -> Output {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_casty"));
+        let mut program = Command::new(env!("CARGO_BIN_EXE_casty-test-command"));
         program.args(["certs", "--out"]).arg(&self.0).args(arguments).output().unwrap()
     }
 
@@ -106,7 +106,7 @@ async fn groups_can_be_recovered_with_a_cluster_name_and_a_server_name() {
     let config = NodeConfig::new("127.0.0.1:0").cluster_name("bank").tls(folder.tls(name).server_name(name));
     let node = Node::start(config).await.unwrap();
     timeout(DEADLINE, node.ready()).await.unwrap().unwrap();
-    let mut recover = Command::new(env!("CARGO_BIN_EXE_casty"));
+    let mut recover = Command::new(env!("CARGO_BIN_EXE_casty-test-command"));
     recover.args(["recover", "--running", &node.address(), "--cluster", "bank", "--server-name", name, "meta"]);
     for (option, file) in [("--ca", "ca.pem"), ("--cert", "node.example.org.pem"), ("--key", "node.example.org.key")] {
         recover.arg(option).arg(folder.file(file));

@@ -15,7 +15,7 @@ mod keys;
 mod mirror;
 mod mock;
 mod names;
-#[path = "../../../tests/src/open_files.rs"]
+#[path = "../../src/open_files.rs"]
 mod open_files;
 mod pipes;
 mod put_back;
@@ -55,7 +55,7 @@ impl Folder {
 
     /// Returns the program `casty`, which runs in this folder and sees no variables.
     fn casty(&self) -> Command {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_casty"));
+        let mut program = Command::new(env!("CARGO_BIN_EXE_casty-test-command"));
         program.current_dir(self.0.path()).env_clear();
         program
     }

@@ -13,7 +13,8 @@ fn compare(name: &str, old: &str, new: &str) -> Output {
         path
     };
     let (old, new) = (file("old", old), file("new", new));
-    let output = Command::new(env!("CARGO_BIN_EXE_casty")).arg("contract").args([&old, &new]).output().unwrap();
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_casty-test-command")).arg("contract").args([&old, &new]).output().unwrap();
     fs::remove_file(old).unwrap();
     fs::remove_file(new).unwrap();
     output

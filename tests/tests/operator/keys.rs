@@ -167,7 +167,7 @@ fn each_setter_has_a_documented_key_or_a_reason() {
     let keys: Vec<_> = settings.values(&[]).into_iter().map(|setting| setting.key).collect();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = BTreeSet::new();
-    setters(&root.join("src"), &mut found);
+    setters(&root.join("../casty/src"), &mut found);
     assert!(["level_max", "connect_timeout", "replicas"].iter().all(|name| found.contains(*name)), "{found:?}");
     found.retain(|setter| {
         let other = OTHER_SETTERS.iter().find(|(name, _)| name == setter);
