@@ -564,7 +564,7 @@ def erase_a_customer(stage: Stage) -> None:
     stage.run("ssh node-1 casty recover --into /var/lib/shop --node node-1 --at latest /mnt/archive/shop")
     stage.database.start()
     stage.follow("Set up", 1, 2, page="mirrors")
-    stage.follow("After the loss of all machines", 4, 5, page="restore-to-a-time")
+    stage.follow("Restore", 4, 5, page="back-up-and-restore")
     stage.run("casty status --wait 2m")
     before = archived_time(stage)
     export = f"casty export account {customer} --at {before}"
