@@ -10,6 +10,7 @@ mod buckets;
 mod call_context;
 mod collect;
 pub(crate) mod disk_wait;
+#[cfg(feature = "cluster")]
 mod error;
 mod hash;
 mod ids;
@@ -42,6 +43,7 @@ pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
 pub use call_context::with_caller;
 pub(crate) use call_context::{CALLER_MARK, CallContext};
 pub(crate) use collect::CollectTree;
+#[cfg(feature = "cluster")]
 pub(crate) use error::debug_as_display;
 pub(crate) use hash::stable_hash_each;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
