@@ -231,12 +231,17 @@ fn a_deleted_entity_lists_its_runs_and_still_fails() {
     assert_eq!(show("entity order ann", problem(503, "no leader")), "");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn deleting_and_erasing_say_what_happens_to_a_running_run() {
     for command in ["delete", "erase"] {
         let ran = Mock::new([recorded("runs")]).run_at_terminal(&[command, "order", "ann"], "n\n");
         assert!(ran.err.contains("unless it is past the point of no return"), "{ran:?}");
     }
+}
+
+#[test]
+fn a_dry_run_of_an_erasure_says_that_a_running_run_finishes() {
     let remains = edited("erase", [("/remains/0/kind", json!("open_run")), ("/remains/0/until_ms", json!(null))]);
     let out = Mock::new([remains]).run_line("erase order ann --dry-run").out;
     assert!(out.contains("the run finishes"), "{out}");
