@@ -250,8 +250,13 @@ impl Task {
 
     /// Logs how many hooks a paused region loses by closing. The process may exit before its cells can name themselves.
     fn log_cut_off_hooks(&self) {
-        let entities = self.with_on_stop();
-        if entities > 0 && !self.pauses.is_empty() {
+        // The count visits every entity, which an orderly move or split should not wait for.
+        if self.pauses.is_empty() || self.with_on_stop() == 0 {
+            return;
+        }
+
+        let entities = self.open.as_ref().map_or(0, OpenRegion::pending_on_stops);
+        if entities > 0 {
             tracing::warn!(group = %self.region.group(), entities, "cut off the on_stop of entities, because their group could not wait for them; their changes and sends may be lost");
         }
     }

@@ -21,6 +21,8 @@ pub(super) struct Cell {
     settings: EntityTypeSettings,
     sends: Sends,
     has_on_stop: bool,
+    /// Whether the region has the changes and sends of `on_stop`.
+    has_reported_stop: bool,
     /// The number of deliveries so far.
     delivered: u64,
     /// The deliveries without a report.
@@ -50,6 +52,7 @@ impl Cell {
             settings,
             sends,
             has_on_stop,
+            has_reported_stop: false,
             delivered,
             unhandled,
             incomplete,
@@ -73,9 +76,21 @@ impl Cell {
         self.has_on_stop
     }
 
-    /// Counts the `on_stop` of this cell as lost, if it has one.
+    /// Records that the region has the changes and sends of `on_stop`.
+    pub(super) fn reported_stop(&mut self) {
+        self.has_reported_stop = true;
+    }
+
+    /// Returns whether stopping the cell now would cut off its `on_stop`.
+    pub(super) fn has_pending_on_stop(&self) -> bool {
+        // The cell reports its end only after it has dropped the actor, so it can outlive the commit of its hook.
+        let is_committed = self.has_reported_stop && self.is_settled();
+        self.has_on_stop && !is_committed
+    }
+
+    /// Counts the `on_stop` of this cell as lost, if it is still pending.
     pub(super) fn count_cut_off(&self) {
-        if self.has_on_stop {
+        if self.has_pending_on_stop() {
             self.meters.lost_on_stop();
         }
     }

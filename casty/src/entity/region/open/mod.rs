@@ -113,9 +113,15 @@ impl OpenRegion {
         self.starts.leaving.is_some() && self.with_on_stop() == 0
     }
 
-    /// Returns the number of entities whose `on_stop` has yet to run or to be committed.
+    /// Returns the number of entities that have an `on_stop` and have not ended.
     pub(super) fn with_on_stop(&self) -> usize {
         self.cells.with_on_stop()
+    }
+
+    /// Counts the entities whose `on_stop` has yet to run or to be committed.
+    pub(super) fn pending_on_stops(&self) -> usize {
+        let cells = self.cells.iter().filter_map(|(_, entity)| entity.cell());
+        cells.filter(|cell| cell.has_pending_on_stop()).count()
     }
 
     /// Returns whether all results are safe, and their answers and sends are released.

@@ -91,6 +91,9 @@ impl Results<'_> {
 
         let version = write.as_ref().map(|write| write.version);
         let sends = self.cell.expect(sends, self.open_sends);
+        if cause == Cause::Stop {
+            self.cell.reported_stop();
+        }
         let completion = Completion { cell: self.key, version, answer, sends };
         match write {
             Some(write) => self.push_write(write, floor, is_external, completion)?,

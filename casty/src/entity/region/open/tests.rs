@@ -449,6 +449,25 @@ fn a_hold_commits_what_was_answered_early_and_answers_nothing_more() {
 }
 
 #[test]
+fn a_committed_on_stop_is_not_cut_off_by_a_hold_that_begins_before_its_cell_is_gone() {
+    let mut test = Test::running(Kind::WithOnStop);
+    test.handled(0, Some(1));
+    test.commit();
+    test.input(Input::Pause(Leaving::HandOver));
+    assert_eq!(test.core.pending_on_stops(), 1, "the hook is running");
+
+    let write = Some(Write { version: 2, change: None, operations: Vec::new() });
+    let stop = Handled { cause: Cause::Stop, write, reply: Reply::None, sends: Vec::new(), is_guarded: false };
+    test.report(1, Report::Handled(stop));
+    test.input(Input::Hold(true));
+    test.report(1, Report::Gone);
+    assert_eq!(test.core.pending_on_stops(), 1, "its change is not committed");
+
+    test.commit();
+    assert_eq!(test.core.pending_on_stops(), 0);
+}
+
+#[test]
 fn a_node_that_stops_starts_an_entity_with_an_on_stop_for_a_last_request() {
     let mut test = Test::new(Kind::WithOnStop);
     test.input(Input::Pause(Leaving::Stop));
