@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::interface::{CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write};
+use super::interface::{Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write};
 use super::{EntityType, HandlerOutcome, Undelivered};
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
@@ -179,6 +179,8 @@ impl GroupView for JournalHost {}
 impl Host for JournalHost {
     fn report(&self, report: Report) {
         let (request, what, held) = match report {
+            // A journal only hears of an `on_stop` that has effects.
+            Report::Handled(Handled { cause: Cause::Stop, write: None, .. }) => return,
             Report::Handled(Handled { cause, write, reply, sends, .. }) => (cause.request(), what(write, reply), sends),
             Report::Postponed(request) => return self.0.postpone(request),
             Report::Changed | Report::Restarted => return,

@@ -478,7 +478,8 @@ impl CellTask {
         let has_effects = change.is_some() || !sends.is_empty() || self.ledger().has_own();
         let write = has_effects.then(|| self.recorder().next_write(change));
         // The region learns of each timer, because its handler may have changed a field that subscribers read.
-        if has_effects || cause == Cause::Timer {
+        // It learns of each `on_stop`, so that it doesn't count a finished one as cut off.
+        if has_effects || matches!(cause, Cause::Timer | Cause::Stop) {
             self.report(cause, write, Reply::None, sends);
         }
         Ok(())

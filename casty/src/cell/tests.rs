@@ -173,12 +173,10 @@ impl Host for Lagging {
     }
 }
 
-#[tokio::test]
-async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_refused() {
+fn lagging_parts(sender: mpsc::UnboundedSender<Reply>) -> CellParts {
     let system = ActorSystem::new("test");
-    let (sender, mut replies) = mpsc::unbounded_channel();
     let request = RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
-    let parts = CellParts {
+    CellParts {
         id: "sleeper".into(),
         version: 0,
         state: None,
@@ -193,7 +191,14 @@ async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_
         host: Arc::new(Lagging(sender)),
         route: Arc::new(Nowhere(system.env().clone())),
         system,
-    };
+    }
+}
+
+#[tokio::test]
+async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_refused() {
+    let (sender, mut replies) = mpsc::unbounded_channel();
+    let parts = lagging_parts(sender);
+    let request = parts.first_hook;
     let cell = Of::<Sleeper, Nothing>::NEW.start(parts).unwrap();
     for guard in [post_guard(1, message("Blink", 0)), Guard::Key(key_guard("k", "Blink", 0))] {
         let delivery = Delivery { request, tag: 0, body: &[], guard: Some(guard.into()), lineage: None.into() };
@@ -201,4 +206,26 @@ async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_
     }
     assert!(matches!(replies.recv().await, Some(Reply::Full)));
     assert!(matches!(replies.recv().await, Some(Reply::Refused(Refusal::RowsBelowLevel))));
+}
+
+struct Quiet;
+
+#[crate::actor(name = "cell_tests.Quiet")]
+impl Quiet {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    fn on_stop(&mut self) {}
+}
+
+#[tokio::test]
+async fn an_on_stop_without_effects_is_reported() {
+    let (sender, mut replies) = mpsc::unbounded_channel();
+    let parts = CellParts { begins_later: false, ..lagging_parts(sender) };
+    let cell = Of::<Quiet, Nothing>::NEW.start(parts).unwrap();
+
+    cell.finish();
+
+    assert!(matches!(timeout(LIMIT, replies.recv()).await, Ok(Some(Reply::None))));
 }

@@ -55,8 +55,11 @@ impl Results<'_> {
         let is_write = write.is_some();
         let has_effects = is_write || !sends.is_empty();
         self.note_changes(now, cause, is_write, out);
-        if cause == Cause::Timer && !has_effects {
-            // A timer has no caller, so there is nothing to release.
+        if cause == Cause::Stop {
+            self.cell.reported_stop();
+        }
+        if cause.request().is_none() && !has_effects {
+            // A timer or hook has no caller, so there is nothing to release.
             return Ok(None);
         }
         let is_external = self.external.get(self.key).is_some();
@@ -91,9 +94,6 @@ impl Results<'_> {
 
         let version = write.as_ref().map(|write| write.version);
         let sends = self.cell.expect(sends, self.open_sends);
-        if cause == Cause::Stop {
-            self.cell.reported_stop();
-        }
         let completion = Completion { cell: self.key, version, answer, sends };
         match write {
             Some(write) => self.push_write(write, floor, is_external, completion)?,

@@ -468,6 +468,20 @@ fn a_committed_on_stop_is_not_cut_off_by_a_hold_that_begins_before_its_cell_is_g
 }
 
 #[test]
+fn an_on_stop_without_effects_waits_for_nothing() {
+    let mut test = Test::running(Kind::WithOnStop);
+    test.handled(0, Some(1));
+    test.commit();
+    test.input(Input::Pause(Leaving::HandOver));
+
+    let stop = Handled { cause: Cause::Stop, write: None, reply: Reply::None, sends: Vec::new(), is_guarded: false };
+    test.report(1, Report::Handled(stop));
+
+    assert_eq!(test.core.pending_on_stops(), 0);
+    assert!(test.core.is_settled());
+}
+
+#[test]
 fn a_node_that_stops_starts_an_entity_with_an_on_stop_for_a_last_request() {
     let mut test = Test::new(Kind::WithOnStop);
     test.input(Input::Pause(Leaving::Stop));
