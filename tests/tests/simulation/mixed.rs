@@ -58,6 +58,16 @@ fn calls_succeed_while_links_stay_slow() {
 }
 
 #[test]
+fn a_subscription_catches_up_on_a_node_whose_reads_take_seconds() {
+    // With this seed, the last item arrives while the subscriber waits for a read of its own.
+    let seed = 1_701_338;
+    Sim::mixed_durable().run(seed..seed + 1, |run| {
+        run.mixed();
+        run.slow_links();
+    });
+}
+
+#[test]
 fn every_promise_holds_after_a_fault_of_minutes() {
     run_mixed(&Sim::mixed().lasting(Duration::from_secs(2)).long_fault(), repetitions(2, 40));
 }

@@ -62,14 +62,18 @@ pub(in crate::testkit) async fn run_subscriber(
                 read = begin(surroundings.now());
             }
             Err(_) if surroundings.goes_on() => {}
-            Err(_) => match objects.counters.entity(&*id).total(Total { ask: 0 }).await {
-                Ok((_, total)) if last != Some(total) => {
-                    if surroundings.ran() > *behind_since.get_or_insert(surroundings.ran()) + CATCH_UP_MAX {
-                        return Err(format!("{id} is {total}, and its subscription shows {last:?}"));
+            Err(_) => {
+                // The read below can take seconds on a slow link, and an item that arrives meanwhile is not late.
+                let polled_at = surroundings.ran();
+                match objects.counters.entity(&*id).total(Total { ask: 0 }).await {
+                    Ok((_, total)) if last != Some(total) => {
+                        if polled_at > *behind_since.get_or_insert(surroundings.ran()) + CATCH_UP_MAX {
+                            return Err(format!("{id} is {total}, and its subscription shows {last:?}"));
+                        }
                     }
+                    _ => return Ok(()),
                 }
-                _ => return Ok(()),
-            },
+            }
         }
     }
 }
