@@ -10,9 +10,9 @@ use casty_tests::fixtures::text;
 /// Returns one line for each frame and each stored value, with the name of its decoder and its bytes. Add the lines of new
 /// formats to the last file. Never remove a line.
 fn pinned() -> String {
-    ["2d26a58/frames.txt", "4af1526e/frames.txt", "3e5f8880/frames.txt", "8e07ee94/frames.txt", "later-frames.txt"]
-        .map(text)
-        .concat()
+    let releases = ["2d26a58", "4af1526e", "3e5f8880", "8e07ee94", "084210dc"];
+    let released = releases.map(|commit| text(&format!("{commit}/frames.txt"))).concat();
+    released + &text("later-frames.txt")
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -233,7 +233,7 @@ async fn the_run_in_the_fixture_has_its_caller_and_its_origin() {
         cluster.stop().await;
         std::fs::copy(file, fixture).unwrap();
     } else {
-        unpack("level-4/callers.redb", &file);
+        unpack("084210dc/callers.redb", &file);
     }
 
     let cluster = Cluster::start_in_with(&folders, |config| config.groups(1)).await;

@@ -322,7 +322,7 @@ async fn the_carried_attempt_in_the_fixture_is_awaited_and_its_retry_is_interrup
         write_fixture(&folders).await;
         std::fs::copy(file, fixture).unwrap();
     } else {
-        unpack("level-4/carried.redb", &file);
+        unpack("084210dc/carried.redb", &file);
     }
 
     let model = Model::default();

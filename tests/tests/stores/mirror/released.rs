@@ -124,7 +124,7 @@ async fn a_mirror_of_level_3_continues_on_its_dump_without_a_new_copy() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mirror_of_level_4_continues_on_its_dump_with_current_views() {
-    let Some(released) = Released::restore("level-4").await else { return };
+    let Some(released) = Released::restore("084210dc").await else { return };
     let (cluster, ..) = released.book(4, 4).await;
     assert_eq!(released.sql("SELECT id, cents FROM account ORDER BY id"), ["ann|17", "bob|7", "new|2"]);
     all_is_well(cluster.node(0)).await;

@@ -305,7 +305,7 @@ async fn the_work_in_the_fixture_has_the_keys_of_its_release() {
         cluster.stop().await;
         std::fs::copy(file, fixture).unwrap();
     } else {
-        unpack("level-4/seeds.redb", &file);
+        unpack("084210dc/seeds.redb", &file);
     }
 
     let gateway = Gateway::default();
@@ -313,5 +313,5 @@ async fn the_work_in_the_fixture_has_the_keys_of_its_release() {
     eventually(DEADLINE, "all work is done", || gateway.keys().len() == 8).await;
 
     let keys: String = gateway.keys().iter().map(|key| format!("{key}\n")).collect();
-    assert_eq!(keys, casty_tests::fixtures::text("level-4/seeds.txt"));
+    assert_eq!(keys, casty_tests::fixtures::text("084210dc/seeds.txt"));
 }
