@@ -65,6 +65,12 @@ pub trait Stores: Send + Sync + 'static {
         None
     }
 
+    /// Returns why the store's file is known to be damaged. The store keeps working until a call needs the damaged part. This does
+    /// no I/O.
+    fn damage(&self) -> Option<String> {
+        None
+    }
+
     /// Returns the figures of the store's disk, if it has one.
     fn vitals(&self) -> Option<DiskVitals> {
         None

@@ -1,7 +1,7 @@
-//! Checksums of the values in the file. redb has a checksum for each page, but checks it only if the file was not closed
-//! properly.
+//! Checksums of the values in the file. They find what the [checks of pages](super::checked) cannot: a value that has changed in
+//! memory, or that an earlier release has copied from a damaged page into a sound one.
 
-use std::fmt;
+use std::{fmt, io};
 
 use redb::StorageError;
 
@@ -23,6 +23,11 @@ pub(super) enum Place<'a> {
     Row(Generation, &'a [u8]),
     Node(&'a str),
 }
+
+/// A value does not match its checksum. Unlike a value that cannot be decoded, this proves damage.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} has changed since it was written")]
+pub(super) struct ChangedValueError(String);
 
 /// The maximum number of integers in a checksum: those of the place and those of the value.
 const NUMBERS_MAX: usize = 8;
@@ -52,7 +57,7 @@ impl Place<'_> {
         if self.checksum(numbers, bytes) == checksum {
             return Ok(());
         }
-        Err(StorageError::Corrupted(format!("{self} has changed since it was written")))
+        Err(StorageError::Io(io::Error::new(io::ErrorKind::InvalidData, ChangedValueError(self.to_string()))))
     }
 
     /// Puts the checksum in front of a value that consists only of bytes.

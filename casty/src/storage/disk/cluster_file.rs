@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use redb::backends::FileBackend;
 
+use super::checked::PageChecks;
 use super::file::{FILE, StoreFile};
 use super::offline::BACKUP;
 use super::rows::Generation;
@@ -52,7 +53,9 @@ impl ClusterFile {
 
     fn open(path: PathBuf, file: fs::File, identity: &Identity) -> io::Result<Self> {
         let unfinished = Unfinished(Some(path.clone()));
-        let store = StoreFile::open_path_on(path, identity, &DiskSettings::default(), None, || FileBackend::new(file));
+        let store = StoreFile::open_on(path, identity, &DiskSettings::default(), None, PageChecks::default(), || {
+            FileBackend::new(file)
+        });
         Ok(Self { store: store.map_err(cause)?, unfinished })
     }
 

@@ -20,6 +20,9 @@ use super::work::Work;
 use crate::base::{Level, line};
 use crate::storage::private;
 
+/// The code of `EIO`. Other errors, such as too many open files, say nothing about the disk.
+const DEVICE_ERROR: i32 = 5;
+
 /// Where work waits for a synced transaction.
 pub(super) enum Journal {
     /// Each write is such a transaction.
@@ -55,26 +58,37 @@ impl StoreFile {
     pub(super) fn leftovers(
         &self,
         last_run: LastRun,
-        journal: impl FnOnce() -> io::Result<Vec<u8>>,
+        journal: impl Fn() -> io::Result<Vec<u8>>,
     ) -> Result<Option<Leftovers>, StoreError> {
         let epoch = self.read(tables::read_epoch)?;
         // A file that expects synced frames may have been copied without its marker.
-        if !epoch.is_synced && !last_run.has_left_a_journal() {
+        let is_expected = epoch.is_synced || last_run.has_left_a_journal();
+        let journal = match journal().or_else(|_| journal()) {
+            Ok(journal) => journal,
+            Err(_) if !is_expected => return Ok(None),
+            Err(why) if why.raw_os_error().is_none_or(|code| code == DEVICE_ERROR) => {
+                return Err(self.damage.error(self.path(), format!("its journal cannot be read: {why}")));
+            }
+            Err(why) => return Err(StoreError::Io { file: self.path().to_owned(), why: why.into() }),
+        };
+
+        let stamp = frames::stamp_in(&journal);
+        if stamp.max(frames::first_in(&journal).map(|first| first.epoch)) > Some(epoch.number) {
+            // Votes may be missing too, so the node must not even ask the others.
+            let why = "it lacks its latest writes, because its journal is of a later time".to_owned();
+            return Err(self.damage.error(self.path(), why));
+        }
+
+        let (work, end) = self.guarded(|_| Ok(frames::read(&journal, epoch.number)?))?;
+        // Frames of the present epoch show that the marker is lost.
+        if !is_expected && work.is_empty() {
             return Ok(None);
         }
-        let journal = journal().map_err(|why| StoreError::Io { file: self.path().to_owned(), why: why.into() })?;
-        let (work, end) = self.guarded(|_| Ok(frames::read(&journal, epoch.number)?))?;
         let may_lack_writes = if epoch.is_synced {
-            let stamp = frames::stamp_in(&journal);
-            if stamp.max(frames::first_in(&journal).map(|first| first.epoch)) > Some(epoch.number) {
-                // Votes may be missing too, so the node must not even ask the others.
-                let why = "it lacks its latest writes, because its journal is of a later time".to_owned();
-                return Err(StoreError::Corrupted { file: self.path().to_owned(), why });
-            }
             // A loss of power tears only the last frame, which was not acknowledged. Anything else is damage.
             journal.len() as u64 != SYNCED_JOURNAL_BYTES || stamp < epoch.stamp || end.is_followed_in(&journal)
         } else {
-            last_run == LastRun::Stopped
+            last_run != LastRun::Killed || end.is_followed_in(&journal)
         };
         Ok(Some(Leftovers { work, was_synced: epoch.is_synced, may_lack_writes }))
     }

@@ -2,31 +2,35 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
+use super::checked::PageChecks;
 use super::commits::Journal;
-use super::current_rows::CurrentRows;
+use super::damage::KnownDamage;
+use super::database::{OpenDatabase, guarded};
 use super::delayed_sync::DelayedSync;
+use super::direct_file::DirectFile;
 use super::frames::JOURNAL;
 use super::free_space::{FreeSpace, Space};
 use super::full_disk::{FullDisk, PatientFile};
 use super::lazy_journal::LazyJournal;
 use super::lock::FolderLock;
+use super::offline::BACKUP;
 use super::point_in_time::Moments;
 use super::read_only::ReadOnlyFile;
 use super::read_pace::ReadPace;
+use super::redb_format::SIGNATURE;
 use super::rows::RowsView;
 use super::tables::{self, FORMAT_WITH_LEVEL, Owner};
-use super::unsynced::{self, LastRun, Marker};
-use super::{DiskSettings, Fsync, Identity, StoreError};
+use super::unsynced::{self, GIVEN_UP, LastRun, Marker};
+use super::{ClusterFile, DiskSettings, Fsync, Identity, StoreError};
 use crate::base::line;
 use crate::storage::private::{self, sync_folder};
 
@@ -34,24 +38,6 @@ pub(super) const FILE: &str = "casty.redb";
 
 /// The name of the file while it is created or [rewritten](super::rewrite).
 pub(super) const UNFINISHED: &str = "casty.redb.new";
-
-/// The first bytes of every redb file.
-const SIGNATURE: &[u8] = b"redb";
-
-/// A file that redb has opened.
-pub(super) struct OpenDatabase {
-    // Dropped before the database, which closes its file only without open reads.
-    pub(super) rows: CurrentRows,
-    pub(super) database: Database,
-    /// Whether it is the file of the node, and neither an unfinished copy nor a replaced file.
-    pub(super) is_current: Arc<AtomicBool>,
-}
-
-impl OpenDatabase {
-    pub(super) fn new(database: Database, is_current: Arc<AtomicBool>) -> Self {
-        Self { rows: CurrentRows::default(), database, is_current }
-    }
-}
 
 /// The open file.
 pub(super) struct StoreFile {
@@ -70,8 +56,7 @@ pub(super) struct StoreFile {
     moments: Moments,
     pub(super) journal: Journal,
     pub(super) journal_errors: AtomicU64,
-    /// Whether the last process has not closed the file.
-    pub(super) follows_crash: bool,
+    pub(super) damage: Arc<KnownDamage>,
     pub(super) lock: Option<FolderLock>,
 }
 
@@ -98,13 +83,22 @@ impl StoreFile {
             tracing::warn!(file = %line(&file), "the file was set aside: the machine stopped before it was synced");
         }
         if !path.exists() {
+            // A journal without its file is useless, and the new file would seem to be behind it.
+            unsynced::remove_marker(folder).map_err(io)?;
             create(folder)?;
         } else if private::is_open_to_others(&path).map_err(io)? {
             let (file, command) = (path.display(), format!("chmod -R go-rwx {folder:?}"));
             tracing::warn!(file = %line(&file), command = %line(&command), "other users of this machine can read the data of this node");
         }
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(io)?;
-        let mut store = Self::open_on(folder, identity, settings, Some(lock), || FileBackend::new(file))?;
+        let damage = Arc::new(KnownDamage::in_folder(Box::new(folder.to_owned())));
+        // redb would take it for a new file, but a new file gets its name only when it is complete.
+        if file.metadata().map_err(io)?.len() == 0 {
+            return Err(damage.error(&path, "it is empty".to_owned()));
+        }
+
+        let checks = PageChecks { direct: DirectFile::open(&path), ..PageChecks::of_node(damage) };
+        let mut store = Self::open_on(path, identity, settings, Some(lock), checks, || FileBackend::new(file))?;
         // Check this before anything is written. This release could mistake data of a later release for leftovers and remove it.
         if let Some((level, release)) = store.read(tables::read_level)?.filter(|(level, _)| *level > newest) {
             return Err(StoreError::Later { folder: folder.to_owned(), level, release });
@@ -114,7 +108,6 @@ impl StoreFile {
         if let Some(leftovers) = store.leftovers(last_run, || unsynced::read_journal(folder))? {
             // Without a marker, an earlier release would write lazy frames in the same epoch.
             store.resume(&leftovers, syncs_frames && last_run.has_left_a_journal())?;
-            store.follows_crash = true;
         }
         match settings.fsync {
             Fsync::EveryCommit => {
@@ -141,39 +134,28 @@ impl StoreFile {
         Ok(())
     }
 
-    /// Opens the file through a custom storage backend.
-    pub(super) fn open_on<B: StorageBackend>(
-        folder: &Path,
-        identity: &Identity,
-        settings: &DiskSettings,
-        lock: Option<FolderLock>,
-        backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
-    ) -> Result<Self, StoreError> {
-        Self::open_path_on(folder.join(FILE), identity, settings, lock, backend)
-    }
-
     /// Opens a file of any name through a custom storage backend.
-    pub(super) fn open_path_on<B: StorageBackend>(
+    pub(super) fn open_on<B: StorageBackend>(
         path: PathBuf,
         identity: &Identity,
         settings: &DiskSettings,
         lock: Option<FolderLock>,
+        checks: PageChecks,
         backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
     ) -> Result<Self, StoreError> {
         let full_disk = Arc::<FullDisk>::default();
         let read_pace = Arc::new(ReadPace::of(identity.node.as_str()));
-        let is_current = Arc::new(AtomicBool::new(true));
-        let (database, owner) = guarded(&path, || {
-            let file = PatientFile::new(backend()?, full_disk.clone(), read_pace.clone(), is_current.clone());
-            let database = Database::builder().set_cache_size(settings.cache_bytes).create_with_backend(file)?;
-            let owner = tables::read_owner(&database.begin_read()?)?;
-            Ok((database, owner))
-        })?;
+        let damage = checks.damage.clone();
+        let file = PatientFile::new(Box::new(guarded(&path, || Ok(backend()?))?), full_disk.clone(), read_pace.clone());
+        file.set_current(true);
+        let database = OpenDatabase::open(&path, file, checks, settings.cache_bytes)?;
+        damage.forget_verdict();
+
         let free_space = lock.as_ref().and(path.parent()).map(|folder| FreeSpace::in_folder(folder.to_owned()));
         let moments = Moments::default();
         let store = Self {
             path,
-            database: RwLock::new(Arc::new(OpenDatabase::new(database, is_current))),
+            database: RwLock::new(Arc::new(database)),
             cache_bytes: settings.cache_bytes,
             writing: Mutex::default(),
             rewriting: Mutex::default(),
@@ -183,10 +165,10 @@ impl StoreFile {
             moments,
             journal: Journal::None,
             journal_errors: AtomicU64::new(0),
-            follows_crash: false,
+            damage,
             lock,
         };
-        match owner {
+        match store.read(tables::read_owner)? {
             Owner::OtherFormat(stored) => {
                 return Err(StoreError::Format { file: store.path, stored, known: FORMAT_WITH_LEVEL });
             }
@@ -215,20 +197,31 @@ impl StoreFile {
 
     /// Opens the file of any node without changing it. This checks the whole file, because it may be damaged anywhere.
     pub(super) fn salvage(path: PathBuf, lock: Option<FolderLock>) -> Result<(Self, Identity), StoreError> {
-        if !has_signature(&path).map_err(|why| StoreError::Io { file: path.clone(), why: why.into() })? {
+        let is_redb = has_signature(&path).map_err(|why| StoreError::Io { file: path.clone(), why: why.into() })?;
+        if !is_redb && has_own_name(&path) {
+            return Err(StoreError::Corrupted { file: path, why: "it has no valid header".to_owned() });
+        }
+        if !is_redb {
             return Err(StoreError::Foreign { file: path });
         }
-        let (database, owner, is_empty) = guarded(&path, || {
-            let mut database = builder().create_with_backend(ReadOnlyFile::open(&path)?)?;
-            database.check_integrity()?;
-            let read = database.begin_read()?;
-            let (owner, is_empty) = (tables::read_owner(&read)?, read.list_tables()?.next().is_none());
-            Ok((database, owner, is_empty))
-        })?;
+
+        let file = guarded(&path, || ReadOnlyFile::open(&path))?;
+        Self::salvage_on(path, file, lock)
+    }
+
+    /// Opens a file like [`salvage`](Self::salvage). redb verifies every page, and rebuilds its list of free pages.
+    pub(super) fn salvage_on(
+        path: PathBuf,
+        file: ReadOnlyFile,
+        lock: Option<FolderLock>,
+    ) -> Result<(Self, Identity), StoreError> {
+        let cache_bytes = DiskSettings::default().cache_bytes;
+        let checks = PageChecks { checks_whole_file: true, ..PageChecks::default() };
+        let database = OpenDatabase::open(&path, PatientFile::plain(Box::new(file)), checks, cache_bytes)?;
         let store = Self {
             path,
-            database: RwLock::new(Arc::new(OpenDatabase::new(database, Arc::default()))),
-            cache_bytes: DiskSettings::default().cache_bytes,
+            database: RwLock::new(Arc::new(database)),
+            cache_bytes,
             writing: Mutex::default(),
             rewriting: Mutex::default(),
             full_disk: Arc::default(),
@@ -237,10 +230,12 @@ impl StoreFile {
             moments: Moments::default(),
             journal: Journal::None,
             journal_errors: AtomicU64::new(0),
-            follows_crash: false,
+            damage: Arc::default(),
             lock,
         };
-        match owner {
+
+        let is_empty = store.read(|read| Ok(read.list_tables()?.next().is_none()))?;
+        match store.read(tables::read_owner)? {
             Owner::Node(identity) => Ok((store, identity)),
             Owner::OtherFormat(stored) => {
                 Err(StoreError::Format { file: store.path, stored, known: FORMAT_WITH_LEVEL })
@@ -309,7 +304,7 @@ impl StoreFile {
     /// Reads durable rows.
     pub(super) fn read_rows<T>(&self, read: impl FnOnce(&RowsView) -> Result<T, redb::Error>) -> Result<T, StoreError> {
         let open = self.database();
-        guarded(&self.path, || read(&*open.rows.view(&open.database)?))
+        open.guarded(&self.path, || read(&*open.rows.view(&open.database)?))
     }
 
     /// Reads the file as of one point in time: `begin` and `read` see the same data. Nothing is written while `begin` runs.
@@ -328,8 +323,20 @@ impl StoreFile {
 
     /// Passes the open database to `call`, and turns panics of redb into errors.
     pub(super) fn guarded<T>(&self, call: impl FnOnce(&Database) -> Result<T, redb::Error>) -> Result<T, StoreError> {
-        guarded(&self.path, || call(&self.database().database))
+        let open = self.database();
+        open.guarded(&self.path, || call(&open.database))
     }
+
+    /// Returns the error of a read that has met a bad page. No call can succeed after it.
+    pub(super) fn read_failure(&self) -> Option<StoreError> {
+        self.database().read_failure(&self.path)
+    }
+}
+
+/// Returns whether casty gives this name to its files.
+fn has_own_name(path: &Path) -> bool {
+    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    [FILE, BACKUP, ClusterFile::NAME].contains(&name) || name.starts_with(GIVEN_UP)
 }
 
 /// Returns whether a file begins with the signature of redb.
@@ -344,39 +351,6 @@ pub(super) fn builder() -> Builder {
     let mut builder = Database::builder();
     builder.set_cache_size(DiskSettings::default().cache_bytes);
     builder
-}
-
-/// Runs `call` and turns panics of redb into errors. A damaged file can cause a panic.
-pub(super) fn guarded<T>(path: &Path, call: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, StoreError> {
-    let file = path.to_owned();
-    match catch_unwind(AssertUnwindSafe(call)) {
-        Ok(Ok(done)) => Ok(done),
-        Ok(Err(why)) => Err(explain(file, why)),
-        Err(_) => Err(StoreError::Corrupted { file, why: "the storage library panicked on it".to_owned() }),
-    }
-}
-
-fn explain(file: PathBuf, why: redb::Error) -> StoreError {
-    match why {
-        // The file is not a store, or its end is missing.
-        redb::Error::Io(why) if matches!(why.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) => {
-            StoreError::Corrupted { file, why: why.to_string() }
-        }
-        redb::Error::Io(why) => StoreError::Io { file, why: why.into() },
-        redb::Error::Corrupted(why) => StoreError::Corrupted { file, why },
-        redb::Error::DatabaseAlreadyOpen => {
-            // We hold the lock of the folder, so the other process ignores the lock.
-            let folder = file.parent().unwrap_or(&file).to_owned();
-            StoreError::Locked { folder, holder: None }
-        }
-        why @ (redb::Error::PreviousIo | redb::Error::DatabaseClosed) => {
-            StoreError::Io { file, why: io::Error::new(io::ErrorKind::ResourceBusy, why).into() }
-        }
-        why @ (redb::Error::RepairAborted | redb::Error::UpgradeRequired(_)) => {
-            StoreError::Corrupted { file, why: why.to_string() }
-        }
-        why => StoreError::Io { file, why: io::Error::other(why).into() },
-    }
 }
 
 /// Creates an empty file in a folder. It gets its name when it is complete, because each start would take a part of one for damage.

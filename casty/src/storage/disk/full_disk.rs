@@ -5,13 +5,12 @@
 //! meanwhile.
 
 use std::io::{self, ErrorKind};
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
-use redb::{BackendError, StorageBackend};
+use redb::StorageBackend;
 
 use super::read_pace::ReadPace;
 use crate::base::line;
@@ -85,16 +84,15 @@ impl FullDisk {
 }
 
 /// A file whose commits wait while the disk is full.
-#[derive(Debug)]
-pub(super) struct PatientFile<B> {
+pub(super) struct PatientFile {
     pace: Arc<ReadPace>,
-    file: B,
+    file: Box<dyn StorageBackend>,
     disk: Arc<FullDisk>,
     unsynced: Mutex<Unsynced>,
     /// Whether some of these writes may not be in the file, because the disk was full.
     is_incomplete: AtomicBool,
     /// Only the file of the node waits. An unfinished copy and a replaced file fail, because their removal frees space.
-    is_current: Arc<AtomicBool>,
+    is_current: AtomicBool,
 }
 
 /// The writes since the last sync. If the disk is full, they are written again before the next one: a sync that fails may drop
@@ -106,9 +104,41 @@ struct Unsynced {
     bytes: Vec<u8>,
 }
 
-impl<B: StorageBackend> PatientFile<B> {
-    pub(super) fn new(file: B, disk: Arc<FullDisk>, pace: Arc<ReadPace>, is_current: Arc<AtomicBool>) -> Self {
-        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: AtomicBool::new(false), is_current }
+impl PatientFile {
+    /// Returns a file that is not the [current](Self::set_current) one yet.
+    pub(super) fn new(file: Box<dyn StorageBackend>, disk: Arc<FullDisk>, pace: Arc<ReadPace>) -> Self {
+        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: false.into(), is_current: false.into() }
+    }
+
+    /// Returns a file that no node uses, and that never waits.
+    pub(super) fn plain(file: Box<dyn StorageBackend>) -> Self {
+        Self::new(file, Arc::default(), Arc::default())
+    }
+
+    /// Sets whether it is the file of the node, and neither an unfinished copy nor a replaced file.
+    pub(super) fn set_current(&self, is_current: bool) {
+        self.is_current.store(is_current, Ordering::Release);
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::Acquire)
+    }
+
+    pub(super) fn backend(&self) -> &dyn StorageBackend {
+        &*self.file
+    }
+
+    /// Fills `out` with `read`, and adds all writes since the last sync. This waits for a sync that is under way.
+    pub(super) fn read_with_unsynced(
+        &self,
+        offset: u64,
+        out: &mut [u8],
+        read: &dyn Fn(&mut [u8]) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let unsynced = self.unsynced.lock();
+        read(out)?;
+        unsynced.writes().for_each(|(at, data)| overlay(offset, out, at, data));
+        Ok(())
     }
 
     /// Syncs the file. If the disk was full and this is a `commit`, all writes since the last sync are repeated first.
@@ -125,14 +155,12 @@ impl<B: StorageBackend> PatientFile<B> {
         }
         Ok(())
     }
-}
 
-impl<B: StorageBackend> StorageBackend for PatientFile<B> {
-    fn len(&self) -> io::Result<u64> {
+    pub(super) fn len(&self) -> io::Result<u64> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.pace.read(out.len(), &mut || self.file.read(offset, out))?;
         if self.is_incomplete.load(Ordering::Acquire) {
             self.unsynced.lock().writes().for_each(|(at, data)| overlay(offset, out, at, data));
@@ -140,8 +168,8 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        if !self.is_current.load(Ordering::Acquire) {
+    pub(super) fn set_len(&self, length: u64) -> io::Result<()> {
+        if !self.is_current() {
             return self.file.set_len(length);
         }
         // Most file systems need no space for this. On others, reads wait too.
@@ -154,8 +182,8 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        if !self.is_current.load(Ordering::Acquire) {
+    pub(super) fn sync_data(&self) -> io::Result<()> {
+        if !self.is_current() {
             return self.file.sync_data();
         }
         let commit = self.disk.is_committing.load(Ordering::Relaxed);
@@ -172,8 +200,8 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
         }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        if !self.is_current.load(Ordering::Acquire) {
+    pub(super) fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if !self.is_current() {
             return self.file.write(offset, data);
         }
         let mut unsynced = self.unsynced.lock();
@@ -185,34 +213,6 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
         }
         unsynced.push(offset, data);
         Ok(())
-    }
-
-    fn close(&self) -> io::Result<()> {
-        self.file.close()
-    }
-
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        self.file.try_lock_range(start, end)
-    }
-
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        self.file.try_lock_shared_range(start, end)
-    }
-
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.file.lock_range(start, end)
-    }
-
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.file.lock_shared_range(start, end)
-    }
-
-    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<(), BackendError> {
-        self.file.unlock_range(start, end)
-    }
-
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool, BackendError> {
-        self.file.query_lock_range(start, end)
     }
 }
 

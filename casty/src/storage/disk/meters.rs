@@ -1,7 +1,7 @@
 //! The metrics of a node's disk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use super::memory::Memory;
 use crate::base::Tally;
@@ -10,6 +10,8 @@ use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_
 const SYNC: &str = "casty_log_sync_seconds";
 const STORED: &str = "casty_store_bytes";
 const JOURNAL_ERRORS: &str = "casty_journal_errors_total";
+const SCRUBBED: &str = "casty_store_checked_timestamp_seconds";
+const UNCHECKED: &str = "casty_store_unchecked_pages";
 const FREE: &str = "casty_disk_free_bytes";
 const MEMORY: &str = "casty_store_memory_bytes";
 const BUDGET: &str = "casty_store_memory_budget_bytes";
@@ -20,6 +22,8 @@ pub(super) struct Meters {
     pub(super) sync_times: Tally,
     stored: Gauge,
     free: Gauge,
+    scrubbed: Gauge,
+    unchecked: Gauge,
     log_memory: Gauge,
     row_memory: Gauge,
     budget: Gauge,
@@ -33,6 +37,8 @@ impl Meters {
         describe_seconds(SYNC, "How long it takes to write a transaction to the disk and to sync it.");
         describe_gauge(STORED, "The size of the node's file.");
         describe_gauge(FREE, "The free space on the disk of the node's file.");
+        describe_gauge(SCRUBBED, "When the last check of the node's whole file has found no damage, as a Unix time.");
+        describe_gauge(UNCHECKED, "Pages that were read without a known checksum since the start.");
         describe_counter(JOURNAL_ERRORS, "Writes and syncs of the journal that have failed.");
         describe_gauge(MEMORY, "The memory of the log entries and of the changed rows of all groups.");
         describe_gauge(BUDGET, "The memory that logs, changed rows and the cache may take together.");
@@ -44,6 +50,8 @@ impl Meters {
             sync_times: Tally::default(),
             stored: Gauge::new(STORED, &labels),
             free: Gauge::new(FREE, &labels),
+            scrubbed: Gauge::new(SCRUBBED, &labels),
+            unchecked: Gauge::new(UNCHECKED, &labels),
             log_memory: memory("logs"),
             row_memory: memory("rows"),
             budget: Gauge::new(BUDGET, &labels),
@@ -62,6 +70,15 @@ impl Meters {
         self.log_memory.set(memory.log_bytes.get() as f64);
         self.row_memory.set(memory.row_bytes.get() as f64);
         self.budget.set(memory.budget.total() as f64);
+    }
+
+    /// Records that a scrub has just found no damage.
+    pub(super) fn scrubbed(&self) {
+        self.scrubbed.set(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+    }
+
+    pub(super) fn set_unchecked_pages(&self, pages: u64) {
+        self.unchecked.set(pages as f64);
     }
 
     /// Sets how many errors the journal has had.

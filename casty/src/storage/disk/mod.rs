@@ -3,19 +3,24 @@
 mod beside;
 mod cached_entries;
 mod changes;
+mod checked;
 mod checksum;
 mod cluster_file;
 mod commits;
 mod copies;
 mod current_rows;
 mod cursor;
+mod damage;
+mod database;
 mod delayed_sync;
+mod direct_file;
 mod error;
 mod file;
 mod frames;
 mod free_space;
 mod full_disk;
 mod identity;
+mod known_pages;
 mod lanes;
 mod lazy_journal;
 mod lock;
@@ -31,6 +36,7 @@ mod point_in_time;
 mod read_ahead;
 mod read_only;
 mod read_pace;
+mod redb_format;
 mod rewrite;
 mod rows;
 mod scrub;
@@ -90,8 +96,9 @@ pub(super) use state::read_unsaved;
 /// group's last snapshot. Memory holds the rows that have changed since then, the latest entries, and a [cache](DiskSettings::cache_bytes).
 ///
 /// After a failed read or write, every call fails with an error that names the file, until the store is opened again.
-/// [`Stores::failure`] completes then, too. The same happens if a checksum shows that a value is not the one that was written, so
-/// the store never returns a wrong value. A full disk is not a failure: writes wait until there is space again, and
+/// [`Stores::failure`] completes then, too. The same happens if a checksum shows that a page is not the one that was written, so
+/// the store never returns a wrong value. A check in the background finds such pages earlier, and [`Stores::damage`] reports them.
+/// A full disk is not a failure: writes wait until there is space again, and
 /// [`Stores::is_full`] returns `true` until then.
 ///
 /// The store writes all queued work and releases the folder when it is [closed](Stores::close), or when the last handle is
@@ -269,6 +276,10 @@ impl Stores for DiskStores {
         self.writer.trouble()
     }
 
+    fn damage(&self) -> Option<String> {
+        self.writer.damage.why()
+    }
+
     fn vitals(&self) -> Option<super::DiskVitals> {
         Some(self.writer.vitals())
     }
@@ -298,8 +309,16 @@ impl Stores for DiskStores {
     }
 
     fn back_up(&self, folder: PathBuf) -> BoxFuture<'static, Result<(), BackupError>> {
-        let file = self.writer.file();
-        let copied = spawn_blocking(move || Ok(file?.back_up(&folder)?));
+        let (file, writer) = (self.writer.file(), Arc::downgrade(&self.writer));
+        let copied = spawn_blocking(move || {
+            let file = file?;
+            let copied = file.back_up(&folder);
+            if let Some(writer) = writer.upgrade() {
+                // The result of the copy has the same error.
+                let _ = writer.check_pages(&file);
+            }
+            Ok(copied?)
+        });
         copied.map(|copied| copied.unwrap_or_else(|ended| Err(BackupError::Io(io::Error::other(ended))))).boxed()
     }
 

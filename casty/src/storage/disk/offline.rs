@@ -7,8 +7,11 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use redb::backends::FileBackend;
 
+use super::checked::PageChecks;
 use super::copies;
-use super::file::{FILE, StoreFile, builder};
+use super::database::OpenDatabase;
+use super::file::{FILE, StoreFile};
+use super::full_disk::PatientFile;
 use super::lock::FolderLock;
 use super::tables::{self, StoredLog};
 use super::unsynced::{self, GIVEN_UP, LastRun};
@@ -149,10 +152,14 @@ impl StoreFile {
         }
         // The copy is at most about as large as the file.
         super::check_backup_room(folder, fs::metadata(self.path()).map_or(0, |file| file.len())).map_err(io)?;
-        self.read_with_backlog(|read, backlog| {
-            let copy = builder().create_with_backend(FileBackend::new(private::open_file(&part)?)?)?;
-            copies::whole(read, backlog, &copy)
-        })?;
+
+        let backend = private::open_file(&part).and_then(|part| FileBackend::new(part).map_err(io::Error::other));
+        let backend = PatientFile::plain(Box::new(backend.map_err(io)?));
+        let copy = OpenDatabase::open(&part, backend, PageChecks::default(), DiskSettings::default().cache_bytes)?;
+        let copied = self.read_with_backlog(|read, backlog| copies::whole(read, backlog, &copy.database));
+        copied.map_err(|why| copy.read_failure(&part).unwrap_or(why))?;
+        drop(copy);
+
         fs::rename(part, file).and_then(|()| private::sync_folder(folder)).map_err(io)
     }
 }

@@ -16,7 +16,7 @@ const PAGE: usize = 4096;
 /// A file that is only read. Writes are held in memory.
 #[derive(Debug)]
 pub(super) struct ReadOnlyFile {
-    file: FileBackend,
+    file: Box<dyn StorageBackend>,
     written: Mutex<Written>,
 }
 
@@ -31,16 +31,19 @@ struct Written {
 
 impl ReadOnlyFile {
     pub(super) fn open(path: &Path) -> Result<Self, redb::Error> {
-        let file = File::open(path)?;
-        let length = file.metadata()?.len();
+        Ok(Self::new(Box::new(FileBackend::new(File::open(path)?)?))?)
+    }
+
+    pub(super) fn new(file: Box<dyn StorageBackend>) -> io::Result<Self> {
+        let length = file.len()?;
         let written = Written { length, from_file: length, pages: BTreeMap::new() };
-        Ok(Self { file: FileBackend::new(file)?, written: Mutex::new(written) })
+        Ok(Self { file, written: Mutex::new(written) })
     }
 }
 
 impl Written {
     /// Reads bytes of one page.
-    fn read(&self, file: &FileBackend, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> io::Result<()> {
         if let Some(page) = self.pages.get(&(offset / PAGE as u64)) {
             out.copy_from_slice(&page[within(offset)..][..out.len()]);
             return Ok(());
@@ -70,7 +73,7 @@ impl StorageBackend for ReadOnlyFile {
         let mut at = offset;
         let (first, rest) = out.split_at_mut(out.len().min(PAGE - within(offset)));
         for part in std::iter::once(first).chain(rest.chunks_mut(PAGE)) {
-            written.read(&self.file, at, part)?;
+            written.read(&*self.file, at, part)?;
             at += part.len() as u64;
         }
         Ok(())
@@ -101,7 +104,7 @@ impl StorageBackend for ReadOnlyFile {
         for part in std::iter::once(first).chain(rest.chunks(PAGE)) {
             let number = at / PAGE as u64;
             let mut page = Box::new([0; PAGE]);
-            written.read(&self.file, number * PAGE as u64, &mut page[..])?;
+            written.read(&*self.file, number * PAGE as u64, &mut page[..])?;
             page[within(at)..][..part.len()].copy_from_slice(part);
             written.pages.insert(number, page);
             at += part.len() as u64;

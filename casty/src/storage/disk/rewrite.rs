@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
@@ -15,8 +14,11 @@ use bytes::Bytes;
 use redb::backends::FileBackend;
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTableMetadata, StorageBackend};
 
+use super::checked::PageChecks;
 use super::commits::make_recoverable;
-use super::file::{OpenDatabase, StoreFile, UNFINISHED, guarded};
+use super::database::{OpenDatabase, guarded};
+use super::direct_file::DirectFile;
+use super::file::{StoreFile, UNFINISHED};
 use super::full_disk::PatientFile;
 use super::rows::{self, AddressedRow, Generation, ROWS, RowAddress};
 use super::unsynced::{self, GIVEN_UP};
@@ -164,11 +166,13 @@ impl<'a> Rewrite<'a> {
     }
 
     fn open_copy(&self, backend: impl StorageBackend) -> io::Result<OpenDatabase> {
-        let is_current = Arc::new(AtomicBool::new(false));
-        let file =
-            PatientFile::new(backend, self.file.full_disk.clone(), self.file.read_pace.clone(), is_current.clone());
-        let open = || Ok(Database::builder().set_cache_size(self.file.cache_bytes).create_with_backend(file)?);
-        Ok(OpenDatabase::new(guarded(&self.path, open)?, is_current))
+        let file = PatientFile::new(Box::new(backend), self.file.full_disk.clone(), self.file.read_pace.clone());
+        let checks = PageChecks {
+            damage: self.file.damage.clone(),
+            direct: DirectFile::open(&self.path),
+            ..PageChecks::default()
+        };
+        Ok(OpenDatabase::open(&self.path, file, checks, self.file.cache_bytes)?)
     }
 
     /// Takes a lock of the writer. Fails if the writer waits for space meanwhile, because the copy may have taken that space.
@@ -238,12 +242,14 @@ impl<'a> Rewrite<'a> {
         check(Stage::JournalEmptied)?;
         self.copy_changes(&copy.database)?;
         let old = self.file.database();
-        guarded(&self.path, || complete(&old.database.begin_read()?, &copy.database))?;
+        let completed = guarded(&self.path, || complete(&old.database.begin_read()?, &copy.database));
+        self.writer.check_pages(self.file)?;
+        completed?;
         check(Stage::Complete)?;
 
         fs::rename(&self.path, self.file.path())?;
-        old.is_current.store(false, Ordering::Release);
-        copy.is_current.store(true, Ordering::Release);
+        old.pages.file.set_current(false);
+        copy.pages.file.set_current(true);
         self.file.set_database(copy);
         if let Err(why) = private::sync_folder(self.folder) {
             // A loss of power could bring the old file back, so no further write may be acknowledged.

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,10 +12,13 @@ use rand::{RngExt, SeedableRng};
 use redb::StorageBackend;
 use tokio::time::sleep;
 
+use super::checked::PageChecks;
 use super::commits::Journal;
+use super::damage::{self, KnownDamage, MemoryFolder, NOTE, NoteFolder};
 use super::file::{FILE, StoreFile, builder};
 use super::full_disk::{self, FullDisk};
 use super::lazy_journal::LazyJournal;
+use super::read_only::ReadOnlyFile;
 use super::synced_journal::JournalFolder;
 use super::unsynced::{LastRun, Marker};
 use super::{DiskSettings, DiskStores, Identity, StoreError, copies, frames, tables};
@@ -30,6 +34,11 @@ pub(crate) struct SimulatedDisk {
     stopped: bool,
     /// Whether a synced frame of the journal was damaged since then.
     is_damaged: bool,
+    notes: MemoryFolder,
+    /// How many pages all processes have read without a known checksum.
+    unknown_pages: Arc<AtomicU64>,
+    has_wrong_check: bool,
+    skips_scrubs: bool,
 }
 
 /// A file in memory.
@@ -70,6 +79,9 @@ enum Write {
 /// How long the operating system takes to write a journal to the disk.
 const JOURNAL_DELAY: Duration = Duration::from_secs(1);
 
+/// The time between two scrubs. A simulation is too short for a daily one.
+const SCRUB_PERIOD: Duration = Duration::from_secs(5);
+
 /// How often a sync checks whether the disk still hangs.
 const HANG_PERIOD: Duration = Duration::from_millis(50);
 
@@ -92,7 +104,8 @@ impl SimulatedDisk {
     /// Opens a store on this disk, with the writer on the caller's runtime.
     pub(crate) fn open(&self, identity: &Identity) -> Result<DiskStores, StoreError> {
         let (path, settings, file) = (Path::new("simulated"), DiskSettings::default(), self.file.clone());
-        let mut store = StoreFile::open_on(path, identity, &settings, None, move || Ok(file))?;
+        let mut store =
+            StoreFile::open_on(path.join(FILE), identity, &settings, None, self.checks(), move || Ok(file))?;
         // There is no marker, so the file alone has to tell whether synced frames follow.
         let last_run = match (self.is_lazy, self.stopped) {
             (true, true) => LastRun::Stopped,
@@ -189,7 +202,8 @@ impl SimulatedDisk {
             journal: self.journal.after_kill(),
             stopped: false,
             is_damaged: false,
-            ..*self
+            notes: self.notes.copy(),
+            ..self.clone()
         }
     }
 
@@ -197,11 +211,61 @@ impl SimulatedDisk {
     /// ones, chosen by `seed`. One of them may be torn.
     pub(crate) fn after_power_loss(&self, seed: u64) -> Self {
         let journal = self.journal.after_power_loss(seed ^ 1);
-        Self { file: self.file.after_power_loss(seed), journal, stopped: true, is_damaged: false, ..*self }
+        Self {
+            file: self.file.after_power_loss(seed),
+            journal,
+            stopped: true,
+            is_damaged: false,
+            notes: self.notes.copy(),
+            ..self.clone()
+        }
     }
 
     fn files(&self) -> impl Iterator<Item = &SimulatedFile> {
         [&self.file, &self.journal].into_iter()
+    }
+}
+
+/// The checks of pages, and what they find.
+impl SimulatedDisk {
+    /// Returns an empty disk that is never scrubbed, because a paused clock stops at each timer.
+    pub(crate) fn without_scrubs() -> Self {
+        Self { skips_scrubs: true, ..Self::default() }
+    }
+
+    pub(super) fn scrub_period(&self) -> Option<Duration> {
+        (!self.skips_scrubs).then_some(SCRUB_PERIOD)
+    }
+
+    fn checks(&self) -> PageChecks {
+        let damage = KnownDamage::in_folder(Box::new(self.notes.clone())).counting_in(self.unknown_pages.clone());
+        PageChecks { is_wrong: self.has_wrong_check, ..PageChecks::of_node(Arc::new(damage)) }
+    }
+
+    /// Sets whether later processes reject the sound pages of earlier ones, as after a bug in the check.
+    #[cfg_attr(not(test), allow(dead_code, reason = "only tests raise false alarms"))]
+    pub(crate) fn set_wrong_check(&mut self, is_wrong: bool) {
+        self.has_wrong_check = is_wrong;
+    }
+
+    /// Returns how many pages all processes have read from this disk without a known checksum.
+    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
+    pub(crate) fn unknown_pages(&self) -> u64 {
+        self.unknown_pages.load(Ordering::Relaxed)
+    }
+
+    /// Returns the note that says why the file is damaged.
+    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
+    pub(crate) fn damage_note(&self) -> Option<String> {
+        self.notes.read(NOTE).ok().flatten()
+    }
+
+    /// Works like [`damage::clear_if_sound`]. No process may use the disk.
+    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
+    pub(crate) fn clear_if_sound(&self) -> Result<bool, StoreError> {
+        let file = || Ok(ReadOnlyFile::new(Box::new(self.file.clone()))?);
+        let journal = || Ok(self.journal.0.lock().bytes.clone());
+        damage::clear_if_sound_on(&Path::new("simulated").join(FILE), &self.notes, &file, &journal)
     }
 }
 

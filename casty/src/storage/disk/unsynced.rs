@@ -41,17 +41,21 @@ pub(super) enum LastRun {
 impl LastRun {
     /// Finds out how the last process has ended.
     pub(super) fn of(folder: &Path) -> io::Result<Self> {
-        let marked = match fs::read_to_string(folder.join(MARK)) {
-            Ok(marked) => marked,
+        let has_journal = folder.join(JOURNAL).exists();
+        let marked = match fs::read(folder.join(MARK)) {
+            Ok(marked) => String::from_utf8_lossy(&marked).into_owned(),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::Closed),
+            Err(error) if has_journal && error.kind() != io::ErrorKind::PermissionDenied => return Ok(Self::Stopped),
             Err(error) => return Err(error),
         };
         // Without boot IDs, each end of a process counts as one of the machine.
         let is_running = |marked: &str| boot_id().is_some_and(|boot| boot == marked);
         Ok(match marked.strip_prefix(JOURNALED) {
-            Some(boot) if is_running(boot) && folder.join(JOURNAL).exists() => Self::Killed,
+            Some(boot) if is_running(boot) && has_journal => Self::Killed,
             Some(_) => Self::Stopped,
             None if is_running(&marked) => Self::Unsynced,
+            // A release without a journal has left none, so the marker is damaged.
+            None if has_journal => Self::Stopped,
             None => Self::Broken,
         })
     }

@@ -12,6 +12,7 @@ use redb::ReadTransaction;
 use tokio::sync::SetOnce;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
+use super::damage::KnownDamage;
 use super::file::StoreFile;
 use super::free_space::Space;
 use super::lanes::{Batch, Lanes};
@@ -21,7 +22,7 @@ use super::meters::Meters;
 use super::pace::Pace;
 use super::read_ahead::ReadAhead;
 use super::rows::{Generation, RowsView};
-use super::scrub::Scrub;
+use super::scrub::{Scrub, ScrubThread};
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
@@ -41,11 +42,12 @@ use crate::storage::{DiskTrouble, DiskVitals, Flushed, MemoryBudget};
 /// The same happens after a failed read, and when damage is found.
 pub(super) struct Writer {
     pub(super) memory: Arc<Memory>,
+    pub(super) damage: Arc<KnownDamage>,
     health: Arc<Health>,
     /// `None` after the store was closed.
     open: RwLock<Option<Open>>,
     thread: Mutex<Option<JoinHandle<()>>>,
-    pub(super) scrub: Mutex<Option<Scrub>>,
+    scrub: Mutex<Option<ScrubThread>>,
     /// The highest generation number so far.
     newest: AtomicU32,
     meters: Arc<Meters>,
@@ -98,9 +100,9 @@ impl Writer {
         *writer.thread.lock() = Some(thread);
 
         let file = writer.file()?;
-        if file.follows_crash {
-            let health = writer.health.clone();
-            *writer.scrub.lock() = Some(Scrub::start(file, move |why| health.fail(why))?);
+        // Only the file of a node has a lock. Other files live for minutes.
+        if file.lock.is_some() {
+            *writer.scrub.lock() = Some(ScrubThread::start(writer.new_scrub(&file))?);
         }
         Ok(writer)
     }
@@ -114,6 +116,9 @@ impl Writer {
         let budget = MemoryBudget { logs: 16 << 10, ..MemoryBudget::default() };
         let (writer, mut work) =
             Self::new(file, newest, Meters::new(""), budget, || tokio::time::Instant::now().into_std());
+        if let Some(period) = disk.scrub_period() {
+            tokio::spawn(writer.new_scrub(&work.file).simulate(period));
+        }
         tokio::spawn(async move {
             loop {
                 work.drain();
@@ -153,6 +158,7 @@ impl Writer {
         };
         let writer = Self {
             memory,
+            damage: file.damage.clone(),
             health,
             open: RwLock::new(Some(Open { file, queue: sender, thread: None })),
             thread: Mutex::default(),
@@ -164,6 +170,20 @@ impl Writer {
             released,
         };
         (writer, work)
+    }
+
+    /// Returns a scrub that ends when the store fails or is closed.
+    pub(super) fn new_scrub(&self, file: &Arc<StoreFile>) -> Scrub {
+        let health = self.health.clone();
+        Scrub::new(file, self.meters.clone(), Box::new(move || health.failed.initialized()))
+    }
+
+    /// Waits until the scrubs in the background have ended.
+    pub(super) fn stop_scrubs(&self) {
+        let scrub = self.scrub.lock().take();
+        if let Some(scrub) = scrub {
+            scrub.stop();
+        }
     }
 
     /// Returns the file, to read durable data.
@@ -199,6 +219,11 @@ impl Writer {
             _ => {}
         }
         Ok(read?)
+    }
+
+    /// Fails the store if a read has met a bad page. A copy calls this, because its other errors may be those of its target.
+    pub(super) fn check_pages(&self, file: &StoreFile) -> io::Result<()> {
+        file.read_failure().map_or(Ok(()), |why| Err(self.fail(why)))
     }
 
     /// Lets the store fail, because a write of another thread has failed.
@@ -237,6 +262,7 @@ impl Writer {
         self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
         self.meters.set_memory(&self.memory);
         self.meters.set_journal_errors(open.file.journal_errors.load(Ordering::Relaxed));
+        self.meters.set_unchecked_pages(self.damage.unknown_pages());
         let file = open.file.path().display();
         match (self.has_warned.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
             (false, Some(_)) => {
@@ -309,13 +335,10 @@ impl Writer {
 
     /// Writes all queued work and closes the file. If the disk is full, the rest of the work fails.
     pub(super) fn close(&self) {
-        let scrub = self.scrub.lock().take();
-        if let Some(scrub) = scrub {
-            scrub.stop();
-        }
-
         let open = self.open.write().take();
         open.iter().for_each(|open| open.file.end_waiting());
+        self.stop_scrubs();
+
         let thread = open.and_then(|open| open.thread);
         thread.iter().for_each(Thread::unpark);
         let thread = self.thread.lock().take();

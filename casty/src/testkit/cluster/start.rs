@@ -77,7 +77,7 @@ impl StartTestCluster {
         let first_moment = Instant::now() + START_TIME;
         let this_second = UNIX_EPOCH + Duration::from_secs(UNIX_EPOCH.elapsed()?.as_secs());
         let now = self.time.unwrap_or(this_second).checked_sub(START_TIME).ok_or("its time is too early")?;
-        let stores = SimulatedDisk::default().open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
+        let stores = SimulatedDisk::without_scrubs().open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
         let (counter, turns) = watch::channel(0);
         let config = self.config.net(Arc::new(MemoryNet::default())).stores(Arc::new(stores));
         let node = Node::start(config.of_test_cluster(now, counter)).await?;

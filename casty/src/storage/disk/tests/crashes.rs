@@ -2,17 +2,19 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use tempfile::TempDir;
 
 use super::super::file::FILE;
+use super::super::scrub::ScrubProgress;
 use super::disk::FaultyDisk;
 use super::rows::{put, save_durably};
 use super::unsynced::{killed, open_with};
-use super::{GROUP, at, open, snapshot};
+use super::{GROUP, at, identity, open, scrub, snapshot};
 use crate::storage::suite::{durable, entries};
-use crate::storage::{Change, DiskStores, Fsync, LogEntry, Payload, StoreError, Stores};
+use crate::storage::{Change, DiskSettings, DiskStores, Fsync, LogEntry, Payload, StoreError, Stores};
 
 const ROWS: u16 = 600;
 
@@ -53,13 +55,12 @@ fn positions(folder: &Path, pattern: &[u8]) -> Vec<usize> {
     (0..bytes.len()).filter(|at| bytes[*at] == pattern[0] && bytes[*at..].starts_with(pattern)).collect()
 }
 
-/// Waits for the check in the background, and returns whether it has found damage.
-fn finds_damage(stores: &DiskStores) -> bool {
-    let scrub = stores.writer.scrub.lock().take();
-    scrub.expect("a check follows a crash").finish();
-    let Some(why) = stores.failure().now_or_never() else { return false };
-    assert!(matches!(why.get_ref().unwrap().downcast_ref(), Some(StoreError::Corrupted { .. })), "{why}");
-    true
+/// Returns whether the start or a scrub finds damage.
+fn finds_damage(folder: &Path, fsync: Fsync) -> bool {
+    match DiskStores::open_with(folder, &identity(), &DiskSettings { fsync, ..DiskSettings::default() }) {
+        Ok(stores) => scrub(&stores) == ScrubProgress::Damaged,
+        Err(why) => matches!(why, StoreError::Corrupted { .. }),
+    }
 }
 
 #[test]
@@ -83,14 +84,14 @@ fn a_start_after_a_loss_of_power_reads_no_more_of_a_large_file_than_of_a_small_o
 }
 
 #[test]
-fn a_damaged_row_does_not_delay_the_start_and_then_fails_the_store_without_being_used() {
+fn a_damaged_row_does_not_delay_the_start_and_is_found_without_being_used() {
     for fsync in [Fsync::EveryCommit, Fsync::Never] {
         let folder = killed_with_rows(fsync);
-        assert!(!finds_damage(&open_with(killed(folder.path()).path(), fsync)));
+        assert!(!finds_damage(killed(folder.path()).path(), fsync));
 
         let rows = positions(folder.path(), VALUE);
         let copy = damaged(folder.path(), rows[rows.len() / 2]);
-        assert!(finds_damage(&open_with(copy.path(), fsync)), "{fsync:?}");
+        assert_eq!(scrub(&open_with(copy.path(), fsync)), ScrubProgress::Damaged, "{fsync:?}");
     }
 }
 
@@ -101,17 +102,25 @@ fn a_damaged_key_is_found_in_a_row_and_in_an_inner_page() {
     let copies = (0..ROWS).map(|number| positions(folder.path(), &key(number))).find(|copies| copies.len() == 2);
     for at in copies.expect("the rows take several pages") {
         let copy = damaged(folder.path(), at + 1);
-        assert!(finds_damage(&open(copy.path())), "the key at {at}");
+        assert!(finds_damage(copy.path(), Fsync::EveryCommit), "the key at {at}");
     }
 }
 
 #[test]
-fn a_start_after_a_shutdown_checks_no_rows() {
+fn a_start_after_a_shutdown_finds_damage_by_itself_too() {
     let folder = killed_with_rows(Fsync::EveryCommit);
     let stores = open(folder.path());
     durable(|done| stores.log(GROUP)?.append(entries(1, 0..1), done)).unwrap();
     drop(stores);
-    assert!(open(folder.path()).writer.scrub.lock().is_none());
+
+    let rows = positions(folder.path(), VALUE);
+    let copy = damaged(folder.path(), rows[rows.len() / 2]);
+    let stores = open(copy.path());
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while stores.damage().is_none() {
+        assert!(Instant::now() < deadline, "the scrub finds the damage");
+        std::thread::yield_now();
+    }
 }
 
 /// Returns a disk whose log has this many entries of 10 kB, with a snapshot before the last ten.
@@ -151,6 +160,6 @@ fn a_damaged_entry_that_the_start_has_skipped_fails_the_store_when_the_log_is_me
     disk.damage(&[VALUE, &5_u64.to_be_bytes()].concat());
     let stores = disk.open(folder.path());
     let why = stores.log(GROUP).unwrap().sizes(0..u64::MAX).unwrap_err();
-    assert!(why.to_string().contains("entry 5 in the log"), "{why}");
+    assert!(why.to_string().contains("is not the one that was written"), "{why}");
     assert!(stores.failure().now_or_never().is_some());
 }

@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use redb::{Database, ReadableTable, WriteTransaction};
 
 use super::super::file::FILE;
+use super::super::rows;
 use super::super::tables::{FORGOTTEN, PURGED, SNAPSHOTS, VOTES};
 use super::{GROUP, identity, open};
 use crate::base::GroupId;
@@ -187,19 +188,26 @@ fn opening_fails_if_the_key_of_a_value_that_exists_once_for_each_group_has_chang
     }
 }
 
+/// An earlier release can have copied such a row into a page with a valid checksum.
 #[test]
-fn a_changed_row_is_an_error_and_fails_the_store() {
+fn a_changed_row_in_a_sound_page_is_an_error_and_fails_the_store() {
     let folder = tempfile::tempdir().unwrap();
     fill(folder.path());
-    let mut bytes = fs::read(folder.path().join(FILE)).unwrap();
-    for at in positions(&bytes, 6) {
-        bytes[at] ^= 0x80;
-    }
-    fs::write(folder.path().join(FILE), bytes).unwrap();
+    let file = Database::open(folder.path().join(FILE)).unwrap();
+    let write = file.begin_write().unwrap();
+    let mut table = write.open_table(rows::ROWS).unwrap();
+    let generation = rows::generations(&table, rows::ALL).unwrap()[0];
+    let checksum = table.get(generation.key(&[7; 9])).unwrap().unwrap().value().0;
+    table.insert(generation.key(&[7; 9]), (checksum, &*value(7, 100))).unwrap();
+    drop(table);
+    write.commit().unwrap();
+    drop(file);
+
     let stores = open(folder.path());
     let (log, state) = (stores.log(GROUP).unwrap(), stores.state(GROUP).unwrap());
     assert!(log.bounds().is_ok(), "the damage is not detected yet");
     let why = state.get(&[7; 9]).unwrap_err();
     assert!(why.to_string().contains("the row") && why.to_string().contains("of group 1"), "{why}");
     assert!(log.bounds().is_err() && state.get(b"another").is_err(), "the store has failed");
+    assert!(stores.damage().is_some());
 }

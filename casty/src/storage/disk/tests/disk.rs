@@ -10,7 +10,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use redb::StorageBackend;
 
-use super::super::file::StoreFile;
+use super::super::checked::PageChecks;
+use super::super::file::{FILE, StoreFile};
 use super::super::synced_journal::JournalFolder;
 use super::super::unsynced::LastRun;
 use super::identity;
@@ -107,7 +108,9 @@ impl FaultyDisk {
     pub(super) fn file(&self, folder: &Path) -> StoreFile {
         let settings = DiskSettings { cache_bytes: 1 << 20, ..DiskSettings::default() };
         let backend = || Ok(FaultyFile(self.0.clone(), STORE));
-        let mut file = StoreFile::open_on(folder, &identity(), &settings, None, backend).unwrap();
+        let mut file =
+            StoreFile::open_on(folder.join(FILE), &identity(), &settings, None, PageChecks::default(), backend)
+                .unwrap();
         let journal = || Ok(self.0.state.lock().files[JOURNAL].bytes.clone());
         if let Some(leftovers) = file.leftovers(LastRun::Closed, journal).unwrap() {
             file.resume(&leftovers, true).unwrap();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use redb::backends::InMemoryBackend;
 use redb::{Database, ReadableDatabase, StorageBackend};
 
-use super::super::file::guarded;
+use super::super::database::guarded;
 use super::super::rows::{self, Generation, ROWS, RowsView};
 use super::GROUP;
 use crate::base::{Buckets, Direction, RangeScan, Span};

@@ -8,6 +8,7 @@ mod hidden_rows;
 mod memory;
 mod moments;
 mod opening;
+mod pages;
 mod reopening;
 mod rewrite;
 mod rows;
@@ -23,6 +24,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::scrub::ScrubProgress;
 use super::{DiskStores, Identity};
 use crate::base::GroupId;
 use crate::storage::{LogPosition, LogStore, StoredSnapshot};
@@ -35,6 +37,14 @@ fn identity() -> Identity {
 
 fn open(folder: &Path) -> DiskStores {
     DiskStores::open(folder, &identity()).unwrap()
+}
+
+/// Runs a whole scrub without pauses, in place of those in the background.
+fn scrub(stores: &DiskStores) -> ScrubProgress {
+    stores.writer.stop_scrubs();
+    let Ok(file) = stores.writer.file() else { return ScrubProgress::Stopped };
+    let mut scrub = stores.writer.new_scrub(&file);
+    std::iter::repeat_with(|| scrub.step()).find(|progress| *progress != ScrubProgress::UnderWay).unwrap()
 }
 
 fn snapshot(index: u64, bytes: usize) -> StoredSnapshot {
