@@ -7,7 +7,7 @@ use casty::prelude::BoxError;
 
 use crate::context::Context;
 use crate::load::{Call, Cluster, Load, on_one_thread};
-use crate::{flows, probe};
+use crate::{flows, probe, store};
 
 /// The argument of the process that measures one row.
 pub const MEASURE: &str = "measure-row";
@@ -88,8 +88,17 @@ const LOOK_UP: Row = Row {
     calls: 2_000,
     ..WRITE
 };
+const COLD: Row = Row {
+    name: "instructions of a cold write of 600 bytes",
+    known: None,
+    load: Load { call: Call::Cold(600), entities: 40_000, ..WRITES },
+    calls: 12_000,
+    // The threads of a disk wait for deadlines in the kernel, and would spin on a clock that lags behind it.
+    slowed: 1,
+    ..WRITE
+};
 
-const ROWS: [Row; 40] = [
+const ROWS: [Row; 42] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -273,11 +282,19 @@ const ROWS: [Row; 40] = [
         context: Some(Context::Trace),
         ..POST
     },
+    COLD,
+    Row { name: "instructions of the same on one node", load: Load { nodes: 1, ..COLD.load }, ..COLD },
 ];
 
 /// Prints the counts of maps and indexes, or all others. Fails if one has grown.
 pub fn check(of_data: bool) -> Result<(), BoxError> {
-    compare(|row| row.load.call.has_data() == of_data && !row.load.call.has_mirror()).map(drop)
+    compare(|row| row.load.call.has_data() == of_data && !row.load.call.has_mirror() && !row.load.call.is_cold())
+        .map(drop)
+}
+
+/// Prints the counts of writes to entities that are only on the disk.
+pub fn report_cold() -> Result<(), BoxError> {
+    compare(|row| row.load.call.is_cold()).map(drop)
 }
 
 /// Prints the counts of mirrored writes beside that of a plain one. Fails if one has grown, or exceeds the goal.
@@ -346,7 +363,7 @@ pub fn measure(number: usize) -> Result<(), BoxError> {
     on_one_thread(async move {
         // With the setting, one group splits to give each node a share. Without it, it splits only after ten busy seconds on
         // the slowed clock, which the many entities of a look-up can take.
-        let needs_setting = groups > 1 || load.nodes == 1 || load.call == Call::LookUp;
+        let needs_setting = groups > 1 || load.nodes == 1 || load.call == Call::LookUp || load.call.is_cold();
         let cluster = Cluster::start_with(load, needs_setting.then_some(groups)).await?;
         probe::slow_down_clock(slowed);
         if unit == Unit::Heap {
@@ -365,6 +382,9 @@ pub fn measure(number: usize) -> Result<(), BoxError> {
         let counted = cluster.nodes()[0].placements().len() - 1;
         if counted != groups {
             return Err(format!("the count is of {counted} groups instead of {groups}, because one has split").into());
+        }
+        if load.call.is_cold() {
+            fs::remove_dir_all(store::folder())?;
         }
         Ok(())
     })

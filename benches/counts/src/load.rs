@@ -11,9 +11,9 @@ use casty::prelude::*;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use crate::context;
 use crate::data::{self, FOUND, History, Order};
 use crate::flows::{self, Walker};
+use crate::{context, store};
 
 /// How long the cluster gets to rise to its level, and to end the work of its start.
 const SETTLING: Duration = Duration::from_millis(1_500);
@@ -103,6 +103,24 @@ impl List {
     }
 }
 
+#[persistent]
+struct Note {
+    text: String,
+}
+
+#[actor(name = "counts.Note")]
+impl Note {
+    fn new(_: EntityId) -> Self {
+        Self { text: String::new() }
+    }
+
+    #[message]
+    fn replace(&mut self, text: String) -> u64 {
+        self.text = text;
+        0
+    }
+}
+
 /// The kind of the calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Call {
@@ -120,6 +138,8 @@ pub enum Call {
     Delivered { has_json: bool },
     /// The call of a flow that has made this many before. There is one run for each entity.
     Flow(usize),
+    /// Replaces a text of this many bytes, in an entity that is neither in memory nor in the small cache of its disk.
+    Cold(usize),
     /// Reads a number.
     Read,
     /// Changes one element of a list that takes this many bytes in memory.
@@ -145,6 +165,10 @@ impl Call {
         matches!(self, Self::Mirrored | Self::Delivered { .. })
     }
 
+    pub fn is_cold(self) -> bool {
+        matches!(self, Self::Cold(_))
+    }
+
     /// Returns whether it uses a map or an index.
     pub fn has_data(self) -> bool {
         matches!(self, Self::Push(_) | Self::Page(_) | Self::Rotate(_) | Self::Indexed | Self::LookUp)
@@ -167,6 +191,7 @@ pub struct Cluster {
     ids: Arc<[EntityId]>,
     counters: Entities<Counter>,
     lists: Entities<List>,
+    notes: Entities<Note>,
     histories: Entities<History>,
     orders: Entities<Order>,
     walkers: Entities<Walker>,
@@ -175,7 +200,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts nodes in memory. Their timeouts are long enough for a run under valgrind.
+    /// Starts nodes in memory, or on disks for cold calls. Their timeouts are long enough for a run under valgrind.
     pub async fn start(load: Load) -> Result<Self, BoxError> {
         Self::start_with(load, None).await
     }
@@ -197,6 +222,12 @@ impl Cluster {
             if let Some(groups) = groups {
                 config = config.groups(groups);
             }
+            if load.call.is_cold() {
+                let folder = store::folder().join(number.to_string());
+                config = config.data_dir(folder).memory_budget(8 << 20).live_entities_max(1_000);
+                // The clock is not slowed down.
+                config = config.election_timeout(Duration::from_secs(10)).link_timeout(Duration::from_secs(60));
+            }
             nodes.push(Node::start(context::configure(config)).await?);
         }
         for node in &nodes {
@@ -204,6 +235,7 @@ impl Cluster {
         }
         let counters = nodes[0].entities::<Counter>("counter").start().await?;
         let lists = nodes[0].entities::<List>("list").start().await?;
+        let notes = nodes[0].entities::<Note>("note").start().await?;
         let histories = nodes[0].entities::<History>("history").start().await?;
         let orders = nodes[0].entities::<Order>("order").start().await?;
         let walkers = nodes[0].entities::<Walker>("walker").start().await?;
@@ -218,7 +250,7 @@ impl Cluster {
         }
         tokio::time::sleep(SETTLING).await;
         let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
-        Ok(Self { load, ids, counters, lists, histories, orders, walkers, nodes: nodes.into(), mirror })
+        Ok(Self { load, ids, counters, lists, notes, histories, orders, walkers, nodes: nodes.into(), mirror })
     }
 
     pub fn nodes(&self) -> &[Node] {
@@ -229,7 +261,7 @@ impl Cluster {
     pub async fn create(&self) -> Result<(), BoxError> {
         let call = match self.load.call {
             Call::Flow(earlier) => return flows::begin(&self.walkers, &self.ids, earlier).await,
-            Call::Element(bytes) => Call::Element(bytes),
+            call @ (Call::Element(_) | Call::Cold(_)) => call,
             Call::Push(entries) | Call::Page(entries) => Call::Fill(entries, 0),
             Call::Rotate(taken) => Call::Fill(taken + 100, taken),
             Call::Indexed | Call::LookUp => Call::Assign,
@@ -262,6 +294,10 @@ impl Cluster {
         if let Call::Delivered { .. } = self.load.call {
             return self.deliver(calls).await;
         }
+        if self.load.call.is_cold() {
+            // Each run continues where the last one has ended, so that no entity is still in memory.
+            return self.call(self.load.call, calls, |_, _, _| KEYS.fetch_add(1, Ordering::Relaxed) * STRIDE).await;
+        }
         self.call(self.load.call, calls, |caller, turn, _| caller * 131 + turn * STRIDE).await
     }
 
@@ -279,7 +315,7 @@ impl Cluster {
     async fn call(&self, call: Call, calls: usize, choose: fn(usize, usize, usize) -> usize) -> Result<(), BoxError> {
         let (begun, mut callers) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
         for caller in 0..self.load.callers {
-            let (Self { ids, counters, lists, histories, orders, .. }, begun) = (self.clone(), begun.clone());
+            let (Self { ids, counters, lists, notes, histories, orders, .. }, begun) = (self.clone(), begun.clone());
             callers.spawn(context::around(async move {
                 let numbers = std::iter::repeat_with(|| begun.fetch_add(1, Ordering::Relaxed));
                 for (turn, number) in (1..).zip(numbers.take_while(|number| *number < calls)) {
@@ -294,6 +330,10 @@ impl Cluster {
                         Call::Post => counters.entity(id).give(ids[number * STRIDE % ids.len()].clone()).await?,
                         Call::Remind => counters.entity(id).give_later().await?,
                         Call::Flow(_) => return Err("flows make their own calls".into()),
+                        Call::Cold(bytes) => {
+                            let text = format!("{:0bytes$}", KEYS.load(Ordering::Relaxed));
+                            notes.entity(id).replace(text).await?
+                        }
                         Call::Read => counters.entity(id).total().await?,
                         Call::Element(bytes) => lists.entity(id).change(bytes / size_of::<u64>()).await?,
                         Call::Push(_) => histories.entity(id).push(data::line()).await?,

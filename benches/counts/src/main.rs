@@ -4,6 +4,7 @@
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
 //! - `cargo run --release -- data` prints the counts of maps and indexes in the same way. They take longer.
+//! - `cargo run --release -- cold` prints the counts of writes to entities that are only on the disk.
 //! - `cargo run --release -- disk [GROUPS]` writes 5 GB into maps, and prints the memory of the node.
 //! - `cargo run --release -- restart [GROUPS]` kills a node with 500 MB and with 5 GB, and fails if its start reads too much.
 //! - `cargo run --release -- appends` prints the times of appends to maps on disks.
@@ -37,7 +38,7 @@ use std::env;
 
 use casty::prelude::BoxError;
 
-const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `data`, `disk [GROUPS]`, `import`, \
+const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `cold`, `data`, `disk [GROUPS]`, `import`, \
     `flows`, `growth`, `listing`, `mirror`, \
     `mirror-copy DATABASE`, `mirror-lag DATABASE`, `mirror-queries DATABASE`, `reminders` or `restart [GROUPS]`";
 
@@ -46,6 +47,7 @@ fn main() -> Result<(), BoxError> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => counts::check(false),
         ["archive"] => archive::report(),
+        ["cold"] => counts::report_cold(),
         ["data"] => counts::check(true),
         ["disk"] => store::memory(1),
         ["disk", groups] => store::memory(groups.parse()?),
