@@ -222,10 +222,7 @@ impl<'a> Rewrite<'a> {
             let write = copy.begin_write()?;
             let mut table = write.open_table(ROWS)?;
             for ((generation, key), value) in rows {
-                match value {
-                    Some(value) => rows::put(&mut table, *generation, key, value)?,
-                    None => rows::delete(&mut table, *generation, key)?,
-                };
+                rows::change(&mut table, *generation, key, value.as_deref())?;
             }
             drop(table);
             Ok(write.commit()?)

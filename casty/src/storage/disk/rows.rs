@@ -6,7 +6,7 @@ use bytes::Bytes;
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
-use super::cursor::{Cursor, Row, check_absent, check_place, key_after, out_of_place};
+use super::cursor::{Cursor, Row, key_after};
 use crate::base::{Buckets, Direction, GroupId, RangeScan};
 use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
@@ -64,10 +64,7 @@ impl Generation {
 }
 
 pub(super) fn get(view: &RowsView, of: Generation, key: &[u8]) -> Result<Option<Bytes>, redb::Error> {
-    let Some(row) = view.get(of.key(key))? else {
-        check_absent(view, of.key(key))?;
-        return Ok(None);
-    };
+    let Some(row) = view.get(of.key(key))? else { return Ok(None) };
     Ok(Some(Bytes::copy_from_slice(value(of, key, row.value())?)))
 }
 
@@ -276,18 +273,14 @@ pub(super) fn change(
     key: &[u8],
     value: Option<&[u8]>,
 ) -> Result<Option<usize>, StorageError> {
-    let before = match value {
-        Some(value) => put(rows, of, key, value)?,
-        None => delete(rows, of, key)?,
-    };
-    if before.is_none() {
-        check_place(rows, of.key(key))?;
+    match value {
+        Some(value) => put(rows, of, key, value),
+        None => delete(rows, of, key),
     }
-    Ok(before)
 }
 
 /// Returns the size of the value that the row had.
-pub(super) fn delete(rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<Option<usize>, StorageError> {
+fn delete(rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<Option<usize>, StorageError> {
     Ok(rows.remove(of.key(key))?.map(|old| old.value().1.len()))
 }
 
@@ -332,4 +325,9 @@ pub(super) fn sweep_end(
         bytes += key.len() + value(of, key, row.value())?.len();
     }
     Ok(None)
+}
+
+/// Ends a loop that would not end otherwise. An earlier release can have copied a damaged key into a page with a valid checksum.
+fn out_of_place((group, _, key): (u16, u32, &[u8])) -> StorageError {
+    StorageError::Corrupted(format!("the rows of group {group} around \"{}\" are out of place", key.escape_ascii()))
 }

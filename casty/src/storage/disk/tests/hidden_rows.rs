@@ -8,7 +8,9 @@ use bytes::Bytes;
 use redb::backends::InMemoryBackend;
 use redb::{Database, ReadableDatabase, StorageBackend};
 
-use super::super::database::guarded;
+use super::super::checked::PageChecks;
+use super::super::database::{OpenDatabase, guarded};
+use super::super::full_disk::PatientFile;
 use super::super::rows::{self, Generation, ROWS, RowsView};
 use super::GROUP;
 use crate::base::{Buckets, Direction, RangeScan, Span};
@@ -94,11 +96,16 @@ fn all_reads() -> Vec<Read> {
     reads
 }
 
-fn open(file: &[u8]) -> Database {
+fn open(file: &[u8]) -> OpenDatabase {
     let backend = InMemoryBackend::new();
     backend.set_len(file.len() as u64).unwrap();
     backend.write(0, file).unwrap();
-    Database::builder().create_with_backend(backend).unwrap()
+    OpenDatabase::open(Path::new("damaged"), PatientFile::plain(Box::new(backend)), PageChecks::default(), 1 << 20)
+        .unwrap()
+}
+
+fn view(open: &OpenDatabase) -> Result<RowsView, redb::Error> {
+    Ok(open.database.begin_read()?.open_table(ROWS)?)
 }
 
 /// Returns the positions of the used bytes of the inner page.
@@ -116,8 +123,8 @@ fn last_separator(file: &[u8]) -> usize {
 /// Checks that each read of a file either fails or finds its rows. Returns whether any has failed.
 fn is_damage_reported(file: &[u8], reads: &[Read], what: &str) -> bool {
     let path = Path::new("damaged");
-    let database = open(file);
-    let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
+    let open = open(file);
+    let Ok(view) = view(&open) else { return true };
 
     let mut is_reported = false;
     for (position, (read, numbers)) in reads.iter().enumerate() {
@@ -174,13 +181,14 @@ fn a_lookup_or_a_write_that_is_led_to_the_leaf_beside_its_row_fails() {
     for (damaged, hidden) in [(last_of_leaf + 1, last_of_leaf + 1), (last_of_leaf - 1, last_of_leaf)] {
         let mut file = whole.clone();
         file[separator.clone()].copy_from_slice(&key(damaged));
-        let database = open(&file);
-        let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
-        assert!(rows::get(&view, GENERATION, &key(hidden)).is_err());
+        assert!(view(&open(&file)).and_then(|view| rows::get(&view, GENERATION, &key(hidden))).is_err());
 
         for value in [None, Some(&b"new"[..])] {
-            let write = database.begin_write().unwrap();
-            let changed = rows::change(&mut write.open_table(ROWS).unwrap(), GENERATION, &key(hidden), value);
+            let open = open(&file);
+            let write = open.database.begin_write().unwrap();
+            let changed = guarded(Path::new("damaged"), || {
+                Ok(rows::change(&mut write.open_table(ROWS)?, GENERATION, &key(hidden), value)?)
+            });
             assert!(changed.is_err(), "row {hidden} stays beside {value:?}");
         }
     }
@@ -193,7 +201,5 @@ fn the_list_of_generations_ends_at_a_separator_that_leads_back() {
     let damaged = last_separator(&file) - 1;
     file[damaged] ^= 0x80;
 
-    let database = open(&file);
-    let view = database.begin_read().unwrap().open_table(ROWS).unwrap();
-    assert!(rows::generations(&view, rows::ALL).is_err());
+    assert!(view(&open(&file)).and_then(|view| Ok(rows::generations(&view, rows::ALL)?)).is_err());
 }
