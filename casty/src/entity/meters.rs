@@ -30,6 +30,7 @@ const SKIPPED: &str = "casty_flow_skipped_firings_total";
 const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
+const REJECTED: &str = "casty_records_rejected_total";
 const FEEDS: &str = "casty_subscription_feeds";
 
 /// One in this many deliveries to an entity is ranked.
@@ -428,6 +429,12 @@ impl RequestMeters {
             counters.unknown.increment(1);
         }
     }
+}
+
+/// Returns the counter of the committed records that the replicas of a node have rejected.
+pub(super) fn rejected_counter(system: &str) -> Counter {
+    describe_counter(REJECTED, "Committed changes that a replica on this node has rejected.");
+    Counter::new(REJECTED, &[("system", system.to_owned().into())])
 }
 
 /// Returns the gauge of the feeds of subscriptions.

@@ -15,8 +15,10 @@ use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
 use super::{Child, Recorded, SessionTable, snapshot};
-use crate::base::{BUCKETS, BoxError, LaterEntry, bucket_of, label, line};
+use crate::base::meters::Counter;
+use crate::base::{BUCKETS, BoxError, GroupId, LaterEntry, LogThrottle, bucket_of, label, line};
 use crate::codec::fields::DELETE;
+use crate::entity::meters::rejected_counter;
 use crate::ledger::{Number, Source};
 use crate::raft::{Machine, MachineSnapshot, Read};
 #[cfg(any(test, feature = "sim-core"))]
@@ -37,6 +39,27 @@ pub(crate) struct GroupState {
     pub(super) end: u8,
     /// The child of the last split, until the owner of the table takes it.
     pub(super) child: Option<Child>,
+    /// `None` for a table that is no replica of a running node.
+    rejections: Option<RejectionReport>,
+}
+
+/// Tells operators about committed records that a replica rejects.
+///
+/// It raises no alarm, because sound replicas reject records too, such as a request that an earlier leader has already committed.
+struct RejectionReport {
+    group: GroupId,
+    counter: Counter,
+    log: LogThrottle,
+}
+
+impl RejectionReport {
+    fn add(&mut self, records: &[Record<'_>], rejected: &[u32]) {
+        let Some(first) = rejected.first().and_then(|position| records.get(*position as usize)) else { return };
+        self.counter.increment(rejected.len() as u64);
+        if let Some(not_logged) = self.log.admit(rejected.len() as u64) {
+            tracing::info!(group = %self.group, entity = %label(&first.entity), version = first.version, not_logged, "this replica has rejected a committed change");
+        }
+    }
 }
 
 /// The result of applying a log entry.
@@ -62,7 +85,14 @@ impl GroupState {
             applied: 0,
             end: BUCKETS,
             child: None,
+            rejections: None,
         }
+    }
+
+    /// From now on, logs and counts the records that this table rejects.
+    pub(crate) fn report_rejections(&mut self, system: &str, group: GroupId) {
+        self.rejections =
+            Some(RejectionReport { group, counter: rejected_counter(system), log: LogThrottle::default() });
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.
@@ -158,6 +188,10 @@ impl GroupState {
                     applied.rejected.push(position);
                 }
             }
+        }
+
+        if let Some(rejections) = &mut self.rejections {
+            rejections.add(records, &applied.rejected);
         }
         Ok(applied)
     }
@@ -310,6 +344,33 @@ mod tests {
         assert_eq!(apply(&mut state, &[write(1, 2, b"z"), write(4, 3, b"z")]), [0, 1]);
         assert_eq!(state.row(7, "a").unwrap(), Some(Row { version: 2, state: stored(b"y"), events: Vec::new() }));
         assert_eq!(apply(&mut state, &[write(3, 4, b"w")]), [0_u32; 0]);
+    }
+
+    #[cfg(feature = "metrics")]
+    #[test]
+    fn rejected_records_are_counted() {
+        struct Counted(Arc<metrics::atomics::AtomicU64>);
+
+        impl metrics::Recorder for Counted {
+            fn describe_counter(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+            fn describe_gauge(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+            fn describe_histogram(&self, _: metrics::KeyName, _: Option<metrics::Unit>, _: metrics::SharedString) {}
+            fn register_counter(&self, _: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Counter {
+                metrics::Counter::from_arc(self.0.clone())
+            }
+            fn register_gauge(&self, _: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Gauge {
+                metrics::Gauge::noop()
+            }
+            fn register_histogram(&self, _: &metrics::Key, _: &metrics::Metadata<'_>) -> metrics::Histogram {
+                metrics::Histogram::noop()
+            }
+        }
+
+        let (mut state, counted) = (state(), Counted(Arc::default()));
+        metrics::with_local_recorder(&counted, || state.report_rejections("shop", GroupId(1)));
+        apply(&mut state, &[write(1, 0, b"x"), write(3, 1, b"y")]);
+        apply(&mut state, &[write(1, 2, b"z"), write(2, 3, b"z")]);
+        assert_eq!(counted.0.load(std::sync::atomic::Ordering::Relaxed), 2);
     }
 
     #[test]

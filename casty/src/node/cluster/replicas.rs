@@ -333,6 +333,7 @@ impl Replicas {
         voters: &[NodeKey],
         birth: Option<Birth>,
     ) -> Result<Arc<Group>, RaftError> {
+        table.lock().report_rejections(self.core.system().name(), id);
         let parent = Arc::new(Splitter {
             core: Arc::downgrade(&self.core),
             replicas: Arc::downgrade(self),
