@@ -49,6 +49,8 @@ impl JournalFolder for PathBuf {
 pub(super) struct Leftovers {
     work: Vec<Work>,
     was_synced: bool,
+    /// Whether the journal lacks more than a crash explains.
+    is_damaged: bool,
     /// Whether entries may be missing that the node has acknowledged.
     pub(super) may_lack_writes: bool,
 }
@@ -84,19 +86,22 @@ impl StoreFile {
         if !is_expected && work.is_empty() {
             return Ok(None);
         }
-        let may_lack_writes = if epoch.is_synced {
+
+        let is_damaged = if epoch.is_synced {
             // A loss of power tears only the last frame, which was not acknowledged. Anything else is damage.
             journal.len() as u64 != SYNCED_JOURNAL_BYTES || stamp < epoch.stamp || end.is_followed_in(&journal)
         } else {
-            last_run != LastRun::Killed || end.is_followed_in(&journal)
+            // A loss of power can leave any gap in a lazy journal, but a kill leaves none.
+            last_run == LastRun::Killed && end.is_followed_in(&journal)
         };
-        Ok(Some(Leftovers { work, was_synced: epoch.is_synced, may_lack_writes }))
+        let may_lack_writes = is_damaged || !epoch.is_synced && last_run != LastRun::Killed;
+        Ok(Some(Leftovers { work, was_synced: epoch.is_synced, is_damaged, may_lack_writes }))
     }
 
     /// Adds the work of the last process to the file. `syncs_frames` says whether this process will sync every write.
     pub(super) fn resume(&self, leftovers: &Leftovers, syncs_frames: bool) -> Result<(), StoreError> {
-        let Leftovers { work, was_synced, may_lack_writes } = leftovers;
-        if *was_synced && *may_lack_writes {
+        let Leftovers { work, was_synced, is_damaged, may_lack_writes } = leftovers;
+        if *is_damaged && *may_lack_writes {
             let file = self.path().with_file_name(JOURNAL);
             tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node gets its latest entries from other replicas, and without one they are lost");
         }

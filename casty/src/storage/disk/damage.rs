@@ -151,7 +151,8 @@ pub(super) fn clear_if_sound_on(
 ) -> Result<bool, StoreError> {
     let check = || {
         let (store, _) = StoreFile::salvage_on(path.to_owned(), guarded(path, file)?, None)?;
-        store.leftovers(LastRun::Closed, journal)?;
+        // After a kill, the journal is read in any case.
+        store.leftovers(LastRun::Killed, journal)?;
         drop(store);
         // This also compares the list of free pages. It comes second, because it reads that list before it verifies any page.
         guarded(path, || Ok(builder().create_with_backend(file()?)?.check_integrity()?))
