@@ -378,6 +378,11 @@ impl Folders {
         self.0[number].path()
     }
 
+    /// Exchanges the folder of node number `number` with the first one of `other`.
+    pub fn swap(&mut self, number: usize, other: &mut Self) {
+        std::mem::swap(&mut self.0[number], &mut other.0[0]);
+    }
+
     fn paths(&self) -> impl Iterator<Item = &Path> {
         self.0.iter().map(TempDir::path)
     }

@@ -93,6 +93,11 @@ impl Directory {
         self.first
     }
 
+    /// Returns whether an actor of the system has or had this number.
+    pub(super) fn has_assigned(&self, number: u64) -> bool {
+        (self.first..self.next.load(Ordering::Relaxed)).contains(&number)
+    }
+
     /// Returns a number that no other actor of the system has or had.
     pub(super) fn number(&self) -> u64 {
         self.next.fetch_add(1, Ordering::Relaxed)

@@ -201,6 +201,11 @@ impl ActorSystem {
         self.shared.directory.first()
     }
 
+    /// Returns whether an actor of this system has or had this number.
+    pub(crate) fn has_assigned(&self, number: u64) -> bool {
+        self.shared.directory.has_assigned(number)
+    }
+
     /// Returns the data that all references of the system share.
     pub(crate) fn env(&self) -> &Arc<Env> {
         &self.shared.env

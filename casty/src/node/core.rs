@@ -88,6 +88,11 @@ impl Core {
         self.first_number
     }
 
+    /// Returns whether this node has applied all that the meta group had decided before this process started.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.host().group(GroupId::META).is_some_and(|meta| meta.has_caught_up())
+    }
+
     /// Returns when this run of the node began.
     pub(super) fn started(&self) -> Instant {
         self.started

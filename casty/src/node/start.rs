@@ -51,7 +51,7 @@ use super::services::programs::ProgramExchange;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::registration::Registry;
-use crate::base::{label, line};
+use crate::base::{ThreadRng, label, line};
 use crate::cell::HandlerThreads;
 use crate::entity::{
     AnnouncedBuild, Choices, EntityTypes, ExternalStore, Regions, Router, RouterRoutes, RouterSettings,
@@ -63,6 +63,9 @@ use crate::storage::{DiskSettings, DiskStores, EntityStoreError, Identity, Store
 
 /// Leaves 25 bits of a random number: an incarnation is at most 34 seconds ahead of the last one.
 const NEXT_INCARNATION_SHIFT: u32 = 39;
+
+/// Leaves 42 bits of a random number: a process skips up to a quarter of the numbers that its count of restarts gives it.
+const SKIPPED_NUMBERS_SHIFT: u32 = 22;
 
 /// How long a store outside the cluster may take to say to which cluster it belongs.
 const CLAIM_MAX: Duration = Duration::from_secs(10);
@@ -112,8 +115,10 @@ impl Node {
             let record = NodeRecord::load(stores.clone(), next).await;
             let record = record.map_err(StartError::Record)?;
             log_stores(&config, &record);
-            let first_number = record.first_number();
-            (listening.settings.incarnation, listening.settings.first_number) = (record.incarnation(), first_number);
+            // Gossip and links compare their numbers with those of earlier processes, so these have no random part.
+            listening.settings.first_number = record.first_number();
+            listening.settings.incarnation = record.incarnation();
+            let first_number = unique_first_number(record.first_number());
             let system = ActorSystem::builder(config.name.clone()).ask_timeout(config.ask_timeout);
             let system = system.provide_all(config.provided.clone()).first_number(first_number).build();
             // A simulation runs everything on one thread.
@@ -193,7 +198,7 @@ fn assemble(
     let me = cluster.me().key;
     let build = AnnouncedBuild {
         label: config.build.clone(),
-        process: record.first_number(),
+        process: system.first_number(),
         controls: Arc::default(),
         // A new node gets its groups through the meta group, after the pauses.
         is_stale: record.continues(),
@@ -376,6 +381,19 @@ async fn open_stores(config: &NodeConfig) -> Result<Arc<dyn Stores>, StartError>
 /// the clock was set back.
 pub(crate) fn incarnation() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u64)
+}
+
+/// Returns the number from which this process counts its origins, asks, streams, feeds, proposals and actors.
+///
+/// The `stored` one follows from the count of restarts, so it repeats if the folder was reverted to an earlier copy. Without a
+/// random part, the cluster would take new requests for those of an earlier process, and answer them with its replies.
+fn unique_first_number(stored: u64) -> u64 {
+    // A start from any copy counts as a restart, so only one process of an incarnation has zero.
+    if stored == 0 {
+        return 0;
+    }
+    let random: u64 = rand::RngExt::random(&mut ThreadRng);
+    stored.saturating_add(random >> SKIPPED_NUMBERS_SHIFT)
 }
 
 /// Returns the number for a new incarnation, whose machine has this clock. `last` is the latest one that the seeds know.

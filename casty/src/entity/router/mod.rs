@@ -61,8 +61,8 @@ pub(crate) struct RouterSettings {
     pub(crate) patience: Duration,
     /// The deadline of requests that do not set one.
     pub(crate) ask_timeout: Duration,
-    /// The number of the first origin of this process. Earlier processes of the same incarnation of the node used
-    /// lower numbers.
+    /// The number of the first origin of this process. Other processes of the same incarnation of the node use other
+    /// numbers, even if its folder was reverted.
     pub(crate) first_number: u64,
     pub(crate) tracer: Option<Tracer>,
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use twox_hash::XxHash3_64;
 
-use crate::base::{GroupId, Level, line};
+use crate::base::{Level, line};
 use crate::entity::controls::Controls;
 use crate::entity::{EntityTypes, Steering};
 use crate::net::Role;
@@ -57,8 +57,7 @@ fn hash_executable() -> io::Result<u64> {
 /// Follows the builds of the cluster until the node stops. The leader of the meta group also ends a deploy that is complete.
 pub(crate) async fn follow(core: Arc<Core>, types: EntityTypes, proposals: Arc<Proposals>) {
     let steering = types.steering();
-    let has_caught_up = || core.host().group(GroupId::META).is_some_and(|meta| meta.has_caught_up());
-    while steering.own().is_stale && !has_caught_up() {
+    while steering.own().is_stale && !core.has_caught_up() {
         sleep(CATCH_UP_PERIOD).await;
     }
     steering.caught_up();

@@ -104,16 +104,26 @@ impl NameService {
     /// Asks the cluster to release what earlier runs of this incarnation had: names of actors, and state machines that have not
     /// begun. Returns whether the cluster has done so. After the first success, this method returns at once.
     pub(crate) async fn release_earlier_runs(&self) -> bool {
-        let below = self.core.first_number();
-        if below == 0 {
+        if self.core.first_number() == 0 {
             return true;
         }
-        let restarted = Command::Restarted { node: self.core.me(), below };
-        let free = async || match self.proposals.agree(&restarted, Instant::now() + FREE_MAX).await {
-            Some(_) => Ok(()),
-            None => Err(()),
-        };
-        self.released.get_or_try_init(free).await.is_ok()
+        let release = async || self.release_other_processes(Instant::now() + FREE_MAX).await.ok_or(());
+        self.released.get_or_try_init(release).await.is_ok()
+    }
+
+    /// Returns `None` if the cluster has not decided by the deadline.
+    async fn release_other_processes(&self, deadline: Instant) -> Option<()> {
+        let node = self.core.me();
+        self.proposals.agree(&Command::Restarted { node, below: self.core.first_number() }, deadline).await?;
+
+        // If the folder was reverted to an earlier copy, actors with higher numbers have ended too.
+        self.core.wait_until(deadline, || self.core.has_caught_up()).await.then_some(())?;
+        for (name, number) in self.assigned.of_node(node) {
+            if number >= self.core.first_number() && !self.core.system().has_assigned(number) {
+                self.proposals.agree(&Command::Unregister { name, node, number }, deadline).await?;
+            }
+        }
+        Some(())
     }
 
     async fn release_name(&self, name: &Arc<str>, number: u64) {

@@ -20,5 +20,6 @@ mod opening;
 pub(crate) mod recovery;
 mod remains;
 pub(crate) mod restarts;
+mod reverts;
 mod terms;
 mod unsynced;

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::actor::remote::Address;
-use crate::base::CollectTree;
+use crate::base::{CollectTree, NodeKey};
 
 /// The assigned names, as far as this node knows.
 pub(crate) struct Names {
@@ -42,6 +42,13 @@ impl Names {
     /// Returns a receiver that is notified when a name is assigned or released.
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
+    }
+
+    /// Returns the names of a node's actors, each with the number of its actor.
+    pub(crate) fn of_node(&self, node: NodeKey) -> Vec<(Arc<str>, u64)> {
+        let assigned = self.assigned.read();
+        let of_node = assigned.iter().filter(|(_, address)| address.node == node);
+        of_node.map(|(name, address)| (name.clone(), address.number)).collect()
     }
 
     /// Returns the address of the actor that has a name.
