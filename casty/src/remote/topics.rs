@@ -12,19 +12,25 @@ use super::hub::Hub;
 use super::protocol::{Published, RemoteMessage};
 use crate::actor::remote::ClusterTopicError;
 use crate::actor::{DeadReason, Failure, Topic, WireMessage};
-use crate::base::{NodeKey, label, line};
+use crate::base::{NodeKey, StableMap, label, line};
 use crate::net::wire::Kind;
 
-/// The largest number of topics for which one node can have subscribers. The subscribers of other nodes are also remembered for
-/// at most this many topics.
+/// The largest number of topics for which one node can have subscribers. A node also remembers this many for each other node.
 const TOPICS_MAX: usize = 1 << 12;
+
+/// The number of announced topics from which a node looks for those whose subscribers have all stopped.
+const FIRST_WITHDRAWAL_AT: usize = 64;
 
 /// The longest name of a topic, in bytes.
 const TOPIC_NAME_BYTES_MAX: usize = 255;
 
 /// The cluster topics, as one node knows them.
 #[derive(Default)]
-pub(super) struct Topics(Mutex<State>);
+pub(super) struct Topics {
+    state: Mutex<State>,
+    /// Held from a change until its message is queued, so that other nodes get the changes in order.
+    announcing: Mutex<()>,
+}
 
 #[derive(Default)]
 struct State {
@@ -34,8 +40,12 @@ struct State {
     sweep_at: usize,
     /// The number of topics that are announced to the other nodes.
     announced: usize,
+    /// When this many are announced, those whose subscribers have all stopped are withdrawn.
+    withdraw_at: usize,
     /// The other nodes that have subscribers, by topic.
     subscribed_nodes: BTreeMap<Arc<str>, BTreeSet<NodeKey>>,
+    /// The number of these topics for each node.
+    topic_counts: StableMap<NodeKey, usize>,
 }
 
 struct LocalTopic {
@@ -94,7 +104,7 @@ impl Topics {
         if name.len() > TOPIC_NAME_BYTES_MAX {
             return Err(ClusterTopicError::Name { bytes: name.len(), max: TOPIC_NAME_BYTES_MAX });
         }
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         if let Some(ours) = state.ours.get(name) {
             let (expected, found) = (type_name::<M>(), ours.deliver.message_type());
             let wrong = || ClusterTopicError::WrongType { name: name.to_owned(), expected, found };
@@ -112,43 +122,18 @@ impl Topics {
         Ok(topic)
     }
 
-    /// Returns the announced topics whose subscribers have all stopped.
-    fn abandoned(&self) -> Vec<Arc<str>> {
-        let state = self.0.lock();
-        let abandoned = state.ours.iter().filter(|(_, ours)| ours.announced && ours.deliver.subscribers() == 0);
-        abandoned.map(|(name, _)| name.clone()).collect()
-    }
-
     /// Returns the other nodes that have subscribers.
     fn subscribed_nodes(&self, name: &str) -> Vec<NodeKey> {
-        self.0.lock().subscribed_nodes.get(name).map(|nodes| nodes.iter().copied().collect()).unwrap_or_default()
+        self.state.lock().subscribed_nodes.get(name).map(|nodes| nodes.iter().copied().collect()).unwrap_or_default()
     }
 
-    /// Checks whether this node has subscribers. Returns the message for the other nodes if this has changed.
-    fn subscription_change(&self, name: &str) -> Option<RemoteMessage> {
-        let State { ours, announced, .. } = &mut *self.0.lock();
-        let topic = ours.get_mut(name)?;
-        let has_subscribers = topic.deliver.subscribers() > 0;
-        if topic.announced == has_subscribers {
-            return None;
-        }
-        if !has_subscribers {
-            (topic.announced, *announced) = (false, *announced - 1);
-            return Some(RemoteMessage::Deaf { topic: name.to_owned() });
-        }
-        if *announced >= TOPICS_MAX {
-            tracing::warn!(topic = %label(&name), "the subscribers of a topic get no messages from other nodes: this node has subscribers of too many topics");
-            return None;
-        }
-        (topic.announced, *announced) = (true, *announced + 1);
-        Some(RemoteMessage::Hears { topic: name.to_owned() })
-    }
-
-    /// Returns the message with all topics of this node that have subscribers, for a node whose link came up.
-    pub(super) fn announcement(&self) -> RemoteMessage {
-        let state = self.0.lock();
-        let names = state.ours.iter().filter(|(_, ours)| ours.announced).map(|(name, _)| name.to_string());
-        RemoteMessage::Topics { all: names.collect() }
+    /// Sends all topics of this node that have subscribers to a node whose link came up.
+    pub(super) fn announce_all(&self, hub: &Hub, to: NodeKey) {
+        let _in_order = self.announcing.lock();
+        let state = self.state.lock();
+        let all = state.ours.iter().filter(|(_, ours)| ours.announced).map(|(name, _)| name.to_string()).collect();
+        drop(state);
+        hub.send_message(to, &RemoteMessage::Topics { all });
     }
 
     /// Replaces the topics for which a node has subscribers.
@@ -159,30 +144,81 @@ impl Topics {
 
     /// Records that a node has subscribers of a topic.
     pub(super) fn add_node(&self, node: NodeKey, topic: &str) {
-        let mut state = self.0.lock();
-        let known = state.subscribed_nodes.contains_key(topic);
-        if topic.len() > TOPIC_NAME_BYTES_MAX || (!known && state.subscribed_nodes.len() >= TOPICS_MAX) {
+        let State { subscribed_nodes, topic_counts, .. } = &mut *self.state.lock();
+        if subscribed_nodes.get(topic).is_some_and(|nodes| nodes.contains(&node)) {
+            return;
+        }
+
+        let count = topic_counts.entry(node).or_default();
+        if topic.len() > TOPIC_NAME_BYTES_MAX || *count >= TOPICS_MAX {
             return tracing::warn!(node = %label(&node), "ignored the subscribers of another node: the topic name is too long, or there are too many topics");
         }
-        state.subscribed_nodes.entry(topic.into()).or_default().insert(node);
+        *count += 1;
+        subscribed_nodes.entry(topic.into()).or_default().insert(node);
     }
 
     /// Records that a node no longer has subscribers of a topic.
     pub(super) fn remove_node(&self, node: NodeKey, topic: &str) {
-        let mut state = self.0.lock();
-        let Some(nodes) = state.subscribed_nodes.get_mut(topic) else { return };
-        nodes.remove(&node);
+        let State { subscribed_nodes, topic_counts, .. } = &mut *self.state.lock();
+        let Some(nodes) = subscribed_nodes.get_mut(topic) else { return };
+        if nodes.remove(&node) {
+            topic_counts.entry(node).and_modify(|count| *count -= 1);
+        }
         if nodes.is_empty() {
-            state.subscribed_nodes.remove(topic);
+            subscribed_nodes.remove(topic);
         }
     }
 
     /// Removes a node from all topics, because it is lost or announces its topics again.
     pub(super) fn forget(&self, node: NodeKey) {
-        self.0.lock().subscribed_nodes.retain(|_, nodes| {
+        let mut state = self.state.lock();
+        state.topic_counts.remove(&node);
+        state.subscribed_nodes.retain(|_, nodes| {
             nodes.remove(&node);
             !nodes.is_empty()
         });
+    }
+}
+
+impl State {
+    /// Checks whether this node has subscribers of a topic. Returns the messages for the other nodes if this has changed.
+    fn subscription_change(&mut self, name: &str) -> Vec<RemoteMessage> {
+        let Some(topic) = self.ours.get_mut(name) else { return Vec::new() };
+        let has_subscribers = topic.deliver.subscribers() > 0;
+        if topic.announced == has_subscribers {
+            return Vec::new();
+        }
+        if !has_subscribers {
+            topic.announced = false;
+            self.announced -= 1;
+            return vec![RemoteMessage::Deaf { topic: name.to_owned() }];
+        }
+
+        let mut messages = if self.announced >= self.withdraw_at { self.withdraw_abandoned() } else { Vec::new() };
+        if self.announced >= TOPICS_MAX {
+            tracing::warn!(topic = %label(&name), "the subscribers of a topic get no messages from other nodes: this node has subscribers of too many topics");
+        } else if let Some(topic) = self.ours.get_mut(name) {
+            topic.announced = true;
+            self.announced += 1;
+            messages.push(RemoteMessage::Hears { topic: name.to_owned() });
+        }
+        messages
+    }
+
+    /// Withdraws the topics whose subscribers have all stopped, and returns the messages for the other nodes. Otherwise a node
+    /// notices that only at the next message of the topic, which may never come.
+    fn withdraw_abandoned(&mut self) -> Vec<RemoteMessage> {
+        let mut messages = Vec::new();
+        for (name, topic) in &mut self.ours {
+            if topic.announced && topic.deliver.subscribers() == 0 {
+                topic.announced = false;
+                messages.push(RemoteMessage::Deaf { topic: name.to_string() });
+            }
+        }
+
+        self.announced -= messages.len();
+        self.withdraw_at = (2 * self.announced).clamp(FIRST_WITHDRAWAL_AT, TOPICS_MAX);
+        messages
     }
 }
 
@@ -197,8 +233,7 @@ impl<M: WireMessage + Clone> Shared<M> {
     pub(crate) fn open(hub: &Arc<Hub>, name: &str) -> Result<Self, ClusterTopicError> {
         let mut opened = hub.topics.open(name);
         if let Err(ClusterTopicError::TooMany { .. }) = opened {
-            // A node notices that a subscriber has stopped only at the next message of the topic.
-            hub.topics.abandoned().iter().for_each(|topic| announce_change(hub, topic));
+            announce(hub, State::withdraw_abandoned);
             opened = hub.topics.open(name);
         }
         Ok(Self { local: opened?, hub: Arc::clone(hub) })
@@ -240,7 +275,14 @@ impl<M: WireMessage + Clone> Shared<M> {
 
 /// Notifies the other nodes if this node has got its first subscriber or lost its last one.
 fn announce_change(hub: &Hub, name: &str) {
-    if let Some(message) = hub.topics.subscription_change(name) {
+    announce(hub, |state| state.subscription_change(name));
+}
+
+/// Makes a change, and sends its messages to the other nodes.
+fn announce(hub: &Hub, change: impl FnOnce(&mut State) -> Vec<RemoteMessage>) {
+    let _in_order = hub.topics.announcing.lock();
+    let messages = change(&mut hub.topics.state.lock());
+    for message in messages {
         for node in hub.links().members() {
             hub.send_message(node, &message);
         }
@@ -250,7 +292,7 @@ fn announce_change(hub: &Hub, name: &str) {
 /// Handles a message that was published on another node.
 pub(super) fn published(hub: &Hub, from: NodeKey, published: &Published<'_>, body: &Bytes) {
     let Published { topic, tag } = published;
-    let ours = hub.topics.0.lock().ours.get(*topic).map(|ours| Arc::clone(&ours.deliver));
+    let ours = hub.topics.state.lock().ours.get(*topic).map(|ours| Arc::clone(&ours.deliver));
     let Some(deliver) = ours else {
         return tracing::debug!(from = %label(&from), topic = %label(&topic), "dropped a published message: this node does not know the topic");
     };

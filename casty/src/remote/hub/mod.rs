@@ -127,7 +127,7 @@ impl Hub {
                 for message in self.linked.to_announce(*peer) {
                     self.send_message(*peer, &message);
                 }
-                self.send_message(*peer, &self.topics.announcement());
+                self.topics.announce_all(self, *peer);
             }
             PeerEvent::LinkDown(peer) => self.lost(*peer, "the link to the actor's node broke"),
             PeerEvent::MemberUp(member) => self.watches.member_up(member.key),

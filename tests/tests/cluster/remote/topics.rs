@@ -146,3 +146,53 @@ async fn a_stream_gets_the_messages_of_other_nodes() {
     let received = tokio::time::timeout(DEADLINE, stream.next()).await.unwrap();
     assert_eq!(received.map(|Price(price)| price), Some(7));
 }
+
+/// Subscribes to a new topic on node 1, and expects a message from node 0.
+async fn assert_a_new_topic_delivers(cluster: &Cluster) {
+    let mut stream = cluster.node(1).topic::<Price>("news").unwrap().stream(1);
+    let here = cluster.node(0).topic::<Price>("news").unwrap();
+    eventually(DEADLINE, "the stream is announced", || here.nodes() == 1).await;
+    here.publish(Price(7));
+    assert!(tokio::time::timeout(DEADLINE, stream.next()).await.unwrap().is_some());
+}
+
+/// Subscribes to 2,100 topics on a node, and waits until node 0 knows of the last one. Keeps the streams if they `stay`.
+async fn visit_topics(cluster: &Cluster, node: usize, stay: bool) -> Vec<impl Sized + use<>> {
+    let mut streams = Vec::new();
+    for n in 0..2_100 {
+        if !stay {
+            streams.clear();
+        }
+        streams.push(cluster.node(node).topic::<Price>(&format!("order-{node}-{n}")).unwrap().stream(1));
+    }
+
+    let last = cluster.node(0).topic::<Price>(&format!("order-{node}-2099")).unwrap();
+    eventually(DEADLINE, "the last stream is announced", || last.nodes() == 1).await;
+    streams
+}
+
+#[tokio::test(start_paused = true)]
+async fn subscriptions_that_have_ended_take_no_place_on_other_nodes() {
+    let cluster = Cluster::start(3).await;
+    for node in [1, 2] {
+        visit_topics(&cluster, node, false).await;
+    }
+    assert_a_new_topic_delivers(&cluster).await;
+    assert_eq!(cluster.node(0).topic::<Price>("order-1-0").unwrap().nodes(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_limit_of_topics_is_that_of_one_node() {
+    let cluster = Cluster::start(3).await;
+    let _streams = [visit_topics(&cluster, 1, true).await, visit_topics(&cluster, 2, true).await];
+    assert_a_new_topic_delivers(&cluster).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_old_handle_gets_the_place_of_a_subscription_that_has_ended() {
+    let cluster = Cluster::start(2).await;
+    let _handle = cluster.node(1).topic::<Price>("news").unwrap();
+    let stream = |n| cluster.node(1).topic::<Price>(&format!("room-{n}")).unwrap().stream(1);
+    drop((0..4_096).map(stream).collect::<Vec<_>>());
+    assert_a_new_topic_delivers(&cluster).await;
+}
