@@ -126,6 +126,9 @@ impl Level {
     /// Release 0.1.2 would not look for these variants.
     pub(crate) const VARIANTS: u16 = 3;
 
+    /// The level from which a state machine that failed to start gives up its place.
+    pub(crate) const ABANDONED_MACHINES: u16 = 5;
+
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 

@@ -24,7 +24,7 @@ use crate::node::core::Core;
 /// How long a node tries to report its restart. A later caller tries again.
 const FREE_MAX: Duration = Duration::from_secs(60);
 
-/// How long a node tries to release a name. After that, the name is free when the node leaves the cluster or starts again.
+/// How long a node tries to release a name. After that, it continues only if it knows that the name is taken.
 const RELEASE_MAX: Duration = Duration::from_secs(60);
 
 /// The names, as the actor system uses them. It holds the service weakly, because the service holds the system, which holds this value.
@@ -128,8 +128,13 @@ impl NameService {
 
     async fn release_name(&self, name: &Arc<str>, number: u64) {
         let release = Command::Unregister { name: name.clone(), node: self.core.me(), number };
-        if self.proposals.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
-            tracing::warn!(name = %label(&name), "cannot release the name of a stopped actor; it stays taken until this node leaves or restarts");
+        while self.proposals.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
+            // Only a name that is known to be taken keeps its task, so that failed claims don't pile up during an outage.
+            let address = self.assigned.get(name);
+            if address.is_none_or(|address| (address.node, address.number) != (self.core.me(), number)) {
+                return;
+            }
+            tracing::warn!(name = %label(&name), "cannot release the name of a stopped actor yet; it stays taken until the cluster answers");
         }
     }
 }

@@ -130,3 +130,14 @@ async fn a_command_is_not_sent_to_a_third_leader_after_two_crashes() {
     let end = timeout(DEADLINE, putting).await.unwrap().unwrap();
     assert!(matches!(&end, Err(ApplyError::LeadersLost { .. })), "{end:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn machines_that_failed_to_start_take_no_places() {
+    let cluster = Cluster::start(3).await;
+    for number in 0..64 {
+        let alone = cluster.node(0).replicate(format!("failed-{number}"), Names::default());
+        let failed = alone.within(Duration::from_millis(100)).await;
+        assert!(matches!(failed, Err(ReplicateError::Unavailable { .. })));
+    }
+    assert_eq!(put(&names(&cluster, &[0, 1, 2]).await[0], "first").await, Ok(1));
+}

@@ -112,3 +112,18 @@ async fn a_cancelled_spawn_does_not_keep_its_name() {
     })
     .await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_name_of_an_actor_that_stops_during_a_long_partition_is_free_afterwards() {
+    let cluster = Cluster::start_paused(3, |config| config.remove_after(Duration::from_secs(600))).await;
+    let room = spawn(&cluster, 0, "general").await.unwrap();
+    cluster.quiet().await;
+    let mut name = cluster.node(1).watch_name("general");
+    cluster.isolate(0);
+    room.stop();
+    assert!(timeout(Duration::from_secs(90), cluster.node(0).ended()).await.is_err());
+
+    cluster.network.heal();
+    timeout(DEADLINE, async { while name.changed().await.is_some() {} }).await.expect("the name is released");
+    let _again = spawn(&cluster, 1, "general").await.unwrap();
+}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::topology::{Stay, Topology};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, Level, NodeKey};
 use crate::entity::allocation::{Placement, Zones, meta_votes};
 use crate::net::Role;
 
@@ -83,6 +83,9 @@ impl Topology {
     pub(super) fn offer(&mut self, name: String, node: NodeKey, attempt: u64) -> Option<()> {
         self.nodes.get(&node)?;
         if !self.machines.contains_key(&name) {
+            if self.machines.len() >= MACHINES_MAX && self.level().number >= Level::ABANDONED_MACHINES {
+                self.remove_abandoned_machines();
+            }
             if self.machines.len() >= MACHINES_MAX {
                 return None;
             }
@@ -115,6 +118,13 @@ impl Topology {
         self.machines.extract_if(.., |_, offered| offered.group == group).next()?;
         self.placements.remove(&group);
         Some(())
+    }
+
+    /// Removes the machines that have not begun, and that no node offers any more.
+    fn remove_abandoned_machines(&mut self) {
+        for (_, offered) in self.machines.extract_if(.., |_, offered| !offered.begun && offered.nodes.is_empty()) {
+            self.placements.remove(&offered.group);
+        }
     }
 
     fn next_machine_group(&mut self) -> Option<GroupId> {
