@@ -33,8 +33,8 @@ impl Node {
     /// The node waits up to ten seconds until the messages are handled that it has sent to entities, also those of `on_stop` and of its
     /// entities' handlers. It logs how many are left.
     ///
-    /// Without a `data_dir`, groups that have a majority only with this node first move to other nodes, within 20 seconds. A node
-    /// that is alone stops at once.
+    /// Without a `data_dir`, groups that would lose their majority with the stopping nodes first move to other nodes, within 20
+    /// seconds. A node that is alone stops at once.
     ///
     /// With an archive, the node first waits up to two seconds for a point.
     ///

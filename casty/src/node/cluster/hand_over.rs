@@ -11,7 +11,7 @@ use tokio::time::{Instant, interval, sleep, timeout, timeout_at};
 
 use super::admission::Admission;
 use super::leave::has_replacement;
-use super::meta::{Command, Topology};
+use super::meta::{Command, Stay, Topology, Verdict};
 use super::placement::Reconciler;
 use super::proposals::Proposals;
 use super::replicas::Replicas;
@@ -277,6 +277,10 @@ impl HandOver {
         let mut period = interval(RESCUE_PERIOD);
         let mut possible_at = Instant::now();
         while self.core.readiness().why_ended().is_none() && self.core.topology().is_some_and(waits) {
+            // The cluster has already removed this node, so its topology may never show the leave.
+            if verdict == Some(Verdict::Overtaken) {
+                return;
+            }
             if !self.core.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.core.me(), reaches)) {
                 possible_at = Instant::now();
             } else if possible_at.elapsed() >= ABSENT_MAX {
@@ -298,7 +302,32 @@ fn leads(group: &Group) -> bool {
     group.leadership().borrow().ours.is_some()
 }
 
-/// Returns whether a group has a majority only with this node, and another node could hold it.
+fn is_leaving(topology: &Topology, node: NodeKey) -> bool {
+    topology.nodes().get(&node).is_some_and(|entry| entry.stay == Stay::Leaves)
+}
+
+/// Returns whether a group may lose its majority if this node stops now.
+///
+/// Other leaving nodes may stop at any moment. The meta group orders the leaves, so of two nodes that stop together, at least
+/// the second one knows of the other.
+fn needs_node(topology: &Topology, at: &Placement, me: NodeKey, reaches: impl Fn(NodeKey) -> bool) -> bool {
+    if !at.has(me) || !has_majority(at, &reaches) {
+        return false;
+    }
+    // Until the topology has the leave of this node, it may lack earlier ones.
+    if !is_leaving(topology, me) {
+        return true;
+    }
+
+    // During a change, the voters can be any of the old and the new replicas.
+    let mut nodes = at.replicas.iter().chain(&at.before);
+    if !at.is_settled() && nodes.any(|node| *node != me && is_leaving(topology, *node)) {
+        return true;
+    }
+    !has_majority(at, |node| reaches(node) && !is_leaving(topology, node))
+}
+
+/// Returns whether a group needs this node, and another node could hold it.
 fn can_be_rescued(
     topology: &Topology,
     group: GroupId,
@@ -306,7 +335,7 @@ fn can_be_rescued(
     me: NodeKey,
     reaches: impl Fn(NodeKey) -> bool,
 ) -> bool {
-    let needs_me = has_majority(at, &reaches) && !has_majority(at, |node| node != me && reaches(node));
+    let needs_me = needs_node(topology, at, me, &reaches);
     let followers = topology.followers(group);
     let may_hold = |node| reaches(node) && followers.as_ref().is_none_or(|nodes| nodes.contains(&node));
     needs_me && topology.has_begun(group) && has_replacement(topology, me, may_hold)
@@ -317,7 +346,8 @@ fn is_blocked_by_absence(topology: &Topology, me: NodeKey, reaches: impl Fn(Node
     let mut needy =
         topology.placements().iter().filter(|(group, at)| can_be_rescued(topology, **group, at, me, &reaches));
     needy.all(|(_, at)| {
-        let absent = at.replicas.iter().filter(|node| !reaches(**node)).count();
+        // The meta group replaces a leaving node without waiting for it.
+        let absent = at.replicas.iter().filter(|node| !reaches(**node) && !is_leaving(topology, **node)).count();
         absent > 0 && 2 * absent >= at.replicas.iter().filter(|node| **node != me).count()
     })
 }

@@ -97,6 +97,25 @@ async fn a_node_serves_from_the_first_time_it_is_ready_until_it_shuts_down() {
     assert!(!node.is_serving());
 }
 
+#[tokio::test(start_paused = true)]
+async fn two_nodes_in_memory_that_stop_together_take_no_group_with_them() {
+    for stopping in [[3, 4], [0, 1], [2, 4]] {
+        let mut cluster = Cluster::start_paused(5, |config| config.groups(10)).await;
+        let accounts = cluster.entities::<Account>("account").await.remove(cluster.other_than(&stopping));
+        fill(&accounts, 600).await;
+        cluster.replicated(3).await;
+        // A copy takes longer than a stop.
+        cluster.network.slow_down(20_000);
+
+        let nodes = stopping.map(|number| cluster.take(number));
+        let has_both = |at: &GroupPlacement| nodes.iter().all(|node| at.replicas.contains(&node.id()));
+        assert!(nodes[0].placements().iter().any(|at| at.replicas.len() == 3 && has_both(at)));
+        tokio::join!(nodes[0].shutdown(), nodes[1].shutdown());
+        cluster.network.heal();
+        check_balances(&accounts, 600).await;
+    }
+}
+
 /// Pays into an account when it is allowed to.
 struct Payer(EntityRef<Account>);
 
