@@ -24,7 +24,7 @@ use super::types::{
     Command, EngineVote, Entry, LogId, SnapshotMeta, TypeConfig, engine_vote, log_id, position, stored_vote,
 };
 use super::votes::VoteSaves;
-use crate::base::{CollectTree, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, Vote, durably};
 
 /// The largest size of the entries in one message, in bytes. A single entry may be larger.
@@ -53,6 +53,7 @@ impl Unflushed {
 #[derive(Clone)]
 pub(super) struct LogAdapter {
     me: NodeKey,
+    group: GroupId,
     store: Arc<dyn LogStore>,
     pub(super) votes: VoteSaves,
     unflushed: Unflushed,
@@ -63,8 +64,14 @@ pub(super) struct LogAdapter {
 
 impl LogAdapter {
     /// Creates the log of the replica that sends its state through `transfers`.
-    pub(super) fn new(me: NodeKey, store: Arc<dyn LogStore>, unflushed: Unflushed, transfers: Arc<Transfers>) -> Self {
-        Self { me, store, votes: VoteSaves::default(), unflushed, transfers, core: Arc::default() }
+    pub(super) fn new(
+        me: NodeKey,
+        group: GroupId,
+        store: Arc<dyn LogStore>,
+        unflushed: Unflushed,
+        transfers: Arc<Transfers>,
+    ) -> Self {
+        Self { me, group, store, votes: VoteSaves::default(), unflushed, transfers, core: Arc::default() }
     }
 
     /// Returns the place for the handle to the core that uses this log.
@@ -232,7 +239,19 @@ impl RaftLogStorage<TypeConfig> for LogAdapter {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.store.truncate_after(last.map(|last| last.index))
+        let last = last.map(|last| last.index);
+        // The commit index is not stored, so after a restart a replica cannot tell whether these entries were committed.
+        if let Some(end) = self.store.bounds()?.last.filter(|end| Some(end.index) > last) {
+            let index = last.map_or(0, |last| last + 1);
+            tracing::info!(
+                group = %self.group,
+                term = end.term,
+                index,
+                number = end.index + 1 - index,
+                "dropped log entries that the new leader lacks; they were never committed, unless another replica has lost data"
+            );
+        }
+        self.store.truncate_after(last)
     }
 
     async fn purge(&mut self, through: LogId) -> io::Result<()> {

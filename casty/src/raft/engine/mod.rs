@@ -121,7 +121,8 @@ impl Engine {
         let config = config::config(group, settings, may_elect)?;
         let (compacted, snapshots) = watch::channel(saved);
         let machine = machine::MachineAdapter::new(replica.clone(), settings, snapshot_due.clone(), compacted);
-        let log_adapter = log::LogAdapter::new(me, log.clone(), mesh.unflushed.clone(), replica.transfers.clone());
+        let log_adapter =
+            log::LogAdapter::new(me, group, log.clone(), mesh.unflushed.clone(), replica.transfers.clone());
         let core_of_log = log_adapter.core();
         let votes = log_adapter.votes.clone();
         let network = network::Network { mesh: mesh.clone(), group };
