@@ -129,6 +129,9 @@ impl Level {
     /// The level from which a state machine that failed to start gives up its place.
     pub(crate) const ABANDONED_MACHINES: u16 = 5;
 
+    /// The level from which a table records that its group has lost committed entries.
+    pub(crate) const RECORDED_LOSSES: u16 = 5;
+
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 

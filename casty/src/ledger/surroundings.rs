@@ -64,6 +64,11 @@ pub(crate) trait GroupView: Send + Sync {
         0
     }
 
+    /// Returns the term in which the group has last recorded a loss of committed entries, or 0.
+    fn loss_term(&self) -> u64 {
+        0
+    }
+
     /// Returns the committed rows, or why the entity cannot have any.
     fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
         Err(NoTable::NoNode)

@@ -93,6 +93,8 @@ pub(crate) enum ControlMessage {
     ErasureDone { id: u64, outcome: erasure::Outcome },
     /// The build of the sender, with its copy of the controls. Level 3.
     Build(AnnouncedBuild),
+    /// Tells the leader of a group that the group may have [lost](super::services::losses) committed entries up to this term. Level 5.
+    Loss { group: GroupId, term: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

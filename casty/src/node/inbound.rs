@@ -8,6 +8,7 @@ use super::NotReady;
 use super::cluster::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
 use super::inner::Inner;
+use super::services::losses;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
 use crate::entity::{AnnouncedProgram, Announcement, decode_to_region, decode_to_router, older_clients};
@@ -243,6 +244,7 @@ impl Inner {
             ControlMessage::Crowded(origins) => self.replicas.crowding().hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => _ = self.reconciler.want_split(group, first),
+            ControlMessage::Loss { group, term } => losses::record(&self.core, &self.replicas, group, term),
             ControlMessage::Poll { id, poll } => {
                 self.core.links().control(from, &ControlMessage::Polled { id, answer: self.polls.answer(poll) });
             }

@@ -62,6 +62,8 @@ pub(crate) enum Capability {
     AvoidedLeaders,
     /// The name of a request's caller.
     CallerNames,
+    /// The news that a group may have lost committed entries.
+    Losses,
 }
 
 impl Capability {
@@ -75,6 +77,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
+            Losses => 5,
         }
     }
 }

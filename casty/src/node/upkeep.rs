@@ -11,6 +11,7 @@ use super::cluster::meta::Topology;
 use super::control::ControlMessage;
 use super::inner::Inner;
 use super::peers::Capability;
+use super::services::losses;
 use crate::base::{GroupId, Level, label, line};
 use crate::codec::tag;
 use crate::raft::{Group, Machine};
@@ -57,6 +58,7 @@ impl Inner {
                 self.end(NotReady::GroupFailed);
                 return false;
             }
+            busy |= losses::report(&self.core, &self.replicas, &group);
             if group.has_diverged() {
                 self.reconciler.begin_step(group.id(), self.clone().start_over(group).boxed());
             } else if group.leadership().borrow().ours.is_some() {

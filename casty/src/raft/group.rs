@@ -240,8 +240,8 @@ impl Group {
     /// Makes this node the only voter of the group, appends commands, and waits until this node leads. Everything in its log is then
     /// committed. For a group that has lost the majority of its voters for good: if they still run, there are two groups.
     ///
-    /// The group continues in a term above `seen`.
-    pub(crate) async fn take_over(&self, seen: u64, commands: Vec<Bytes>) -> Result<(), RaftError> {
+    /// The group continues in a term above `seen`, which is passed to `commands`.
+    pub(crate) async fn take_over(&self, seen: u64, commands: impl FnOnce(u64) -> Vec<Bytes>) -> Result<(), RaftError> {
         self.engine.take_over(seen, commands).await?;
         let mut leadership = self.leadership.clone();
         let deadline = Instant::now() + TAKE_OVER_MAX;
@@ -274,6 +274,16 @@ impl Group {
     /// Returns whether the leader lacks entries that this node has committed. The group then has to [start over](super::Host::give_up).
     pub(crate) fn has_diverged(&self) -> bool {
         self.engine.contradicted_in().is_some()
+    }
+
+    /// Returns the last term of which the group may have lost committed entries, if this replica has noticed such a loss. The
+    /// group does not split until the owner of its machine has cleared this.
+    pub(crate) fn unrecorded_loss(&self) -> Option<u64> {
+        self.engine.unrecorded_loss()
+    }
+
+    pub(crate) fn set_unrecorded_loss(&self, term: Option<u64>) {
+        self.engine.set_unrecorded_loss(term);
     }
 
     /// Returns whether the machine has applied all that the group had decided before this replica opened.

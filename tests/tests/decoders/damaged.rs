@@ -29,10 +29,10 @@ fn a_truncated_body_is_refused() {
     }
 }
 
-/// Returns whether these bytes are sections with the handled posts, the complete indexes, the end of the buckets or the mirrors: each a kind,
-/// a length and a content.
+/// Returns whether these bytes are sections with the handled posts, the complete indexes, the end of the buckets, the mirrors or the term of
+/// a loss: each a kind, a length and a content.
 fn are_sections(bytes: &[u8]) -> bool {
-    let [1..=4, a, b, c, d, rest @ ..] = bytes else { return false };
+    let [1..=5, a, b, c, d, rest @ ..] = bytes else { return false };
     rest.get(u32::from_le_bytes([*a, *b, *c, *d]) as usize..).is_some_and(|rest| rest.is_empty() || are_sections(rest))
 }
 

@@ -13,6 +13,7 @@ use tokio::time::{interval, timeout};
 
 const ROOM: &str = "lobby";
 const READERS: usize = 6;
+const LAST_LINE: u64 = u64::MAX;
 
 #[persistent(lines, maps(lines))]
 #[derive(Default)]
@@ -55,16 +56,21 @@ impl Room {
 struct Reader {
     cursor: Cursor,
     lines: Vec<u64>,
+    may_reset: bool,
 }
 
 impl Reader {
-    /// Follows the room until this reader has `count` lines.
-    async fn read(&mut self, rooms: &Entities<Room>, count: usize) -> Result<(), String> {
+    /// Follows the room until this reader has enough lines.
+    async fn read(&mut self, rooms: &Entities<Room>, are_enough: impl Fn(&[u64]) -> bool) -> Result<(), String> {
         let mut stream = rooms.follow(ROOM, self.cursor, |from| Since { from });
-        while self.lines.len() < count {
+        while !are_enough(&self.lines) {
             match stream.next().await {
                 Some(Ok(Followed::Entry { key, value, cursor })) if key == self.lines.len() as u64 => {
                     self.lines.push(value);
+                    self.cursor = cursor;
+                }
+                Some(Ok(Followed::Reset { cursor })) if self.may_reset => {
+                    self.lines.clear();
                     self.cursor = cursor;
                 }
                 Some(Ok(other)) => return Err(format!("{other:?} follows {:?}", self.cursor)),
@@ -81,11 +87,22 @@ struct Workload {
     readers: [tokio::sync::Mutex<Reader>; READERS],
     /// The lines whose writers have an answer, by their keys.
     said: Mutex<BTreeMap<u64, u64>>,
+    /// Whether the faults may lose answered writes.
+    loses_writes: bool,
 }
 
 impl Workload {
     fn add_to(run: &mut Scenario) {
-        let workload = Arc::new(Self::default());
+        Self::default().add(run);
+    }
+
+    fn add_with_losses(run: &mut Scenario) {
+        let readers = std::array::from_fn(|_| Reader { may_reset: true, ..Reader::default() }.into());
+        Self { readers, loses_writes: true, ..Self::default() }.add(run);
+    }
+
+    fn add(self, run: &mut Scenario) {
+        let workload = Arc::new(self);
         run.setup(|client| async move { Ok(client.node().entities::<Room>("room").start().await?) });
         let writers = workload.clone();
         run.client(move |client| writers.clone().write(client));
@@ -110,7 +127,9 @@ impl Workload {
             {
                 return client.violates("a transient handler sees each answered write", format!("{count} of {known}"));
             }
-            if let Ok(key) = room.say(line).await {
+            if let Ok(key) = room.say(line).await
+                && !self.loses_writes
+            {
                 self.said.lock().insert(key, line);
             }
         }
@@ -124,7 +143,9 @@ impl Workload {
             let Ok(mut reader) = self.readers[client.random(0..READERS as u64) as usize].try_lock() else { continue };
 
             let count = reader.lines.len() + client.random(1..100) as usize;
-            if let Ok(Err(fault)) = timeout(Duration::from_secs(5), reader.read(&rooms, count)).await {
+            if let Ok(Err(fault)) =
+                timeout(Duration::from_secs(5), reader.read(&rooms, |lines| lines.len() >= count)).await
+            {
                 return client.violates("each line arrives once and in order", fault);
             }
         }
@@ -132,15 +153,20 @@ impl Workload {
 
     async fn check(self: Arc<Self>, client: Client) -> Result<(), String> {
         let rooms = client.program::<Entities<Room>>();
+        // A reader with lost lines can have more than the transcript, so it reads up to this one.
+        rooms.entity(ROOM).say(LAST_LINE).await.map_err(|error| error.to_string())?;
         let transcript = rooms.entity(ROOM).transcript().await.map_err(|error| error.to_string())?;
         let said = self.said.lock().clone();
-        if said.is_empty() || said.iter().any(|(key, line)| transcript.get(*key as usize) != Some(line)) {
+        if said.is_empty() != self.loses_writes
+            || said.iter().any(|(key, line)| transcript.get(*key as usize) != Some(line))
+        {
             return Err(format!("{said:?} was said, and the transcript is {transcript:?}"));
         }
 
         for reader in &self.readers {
             let mut reader = reader.lock().await;
-            let reading = timeout(Duration::from_secs(60), reader.read(&rooms, transcript.len()));
+            let is_at_end = |lines: &[u64]| lines.len() >= transcript.len() && lines.last() == Some(&LAST_LINE);
+            let reading = timeout(Duration::from_secs(60), reader.read(&rooms, is_at_end));
             reading.await.map_err(|_| "a reader does not catch up")??;
             if reader.lines != transcript {
                 return Err(format!("a reader has {:?} of {transcript:?}", reader.lines));
@@ -162,4 +188,19 @@ fn readers_get_each_line_once_over_slow_links_before_an_upgrade_is_finalized() {
         run.configure(|_, config| config.level_max(3));
         Workload::add_to(run);
     });
+}
+
+#[test]
+fn readers_start_over_after_a_majority_has_lost_its_latest_writes() {
+    let faults = Faults::none().with(FaultKind::LostWrites).with(FaultKind::Split);
+    let faults = faults.every(Duration::from_secs(3)).longest(Duration::from_secs(1));
+    let sim = Sim::new(3).durable().faults(faults).lasting(Duration::from_secs(8));
+    let has_loss = |seed: &u64| {
+        let run = sim.run_one(*seed, Workload::add_with_losses).unwrap_or_else(|failure| panic!("{failure}"));
+        run.lines.iter().any(|line| line.text.contains("most replicas may lack their latest writes"))
+    };
+
+    // In half of the runs, most disks sync every write.
+    let wanted = repetitions(1, 20);
+    assert_eq!((0..20 * wanted as u64).filter(has_loss).take(wanted).count(), wanted);
 }

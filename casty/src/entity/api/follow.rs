@@ -36,6 +36,7 @@ pub enum Followed<V> {
         cursor: Cursor,
     },
     /// The cursor does not belong to the map, which was cleared, deleted, imported or restored, or ends before it.
+    /// It is also sent if the map's group may have lost acknowledged writes, as in the recovery of a lost majority.
     /// Discard all earlier entries. The current map follows from its start.
     Reset {
         /// The start of the map.

@@ -214,6 +214,10 @@ impl GroupView for CellHost {
         self.cluster_id
     }
 
+    fn loss_term(&self) -> u64 {
+        self.region.loss_term.load(Ordering::Acquire)
+    }
+
     fn count_run(&self, flow: &'static str, event: RunEvent) {
         self.meters.count_run(flow, event);
     }

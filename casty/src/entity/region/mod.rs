@@ -23,7 +23,7 @@ mod unstarted;
 mod watching;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -95,6 +95,8 @@ pub(crate) struct Region {
     progressed_at: Mutex<Option<Instant>>,
     /// The level of the cluster.
     level: Arc<AtomicU16>,
+    /// A copy of the table's [`loss_term`](SharedState::loss_term) while the region is open, which handlers read without a lock.
+    loss_term: AtomicU64,
     gate: HandlerGate,
     /// Locked by a [`Drain`].
     draining: Arc<tokio::sync::Mutex<()>>,
@@ -129,6 +131,10 @@ enum Signal {
     Split(u8, oneshot::Sender<bool>),
     /// The result of that proposal in this leadership.
     HasSplit(LeaderId, Result<(), ProposeError>, oneshot::Sender<bool>),
+    /// Record that the group may have lost committed entries of this term or earlier ones.
+    RecordLoss(u64),
+    /// That proposal has ended.
+    LossProposed,
     /// Propose the batch again that the group has refused temporarily.
     Retry,
     /// The link to this peer broke.
@@ -226,6 +232,7 @@ impl Region {
             progressed_at: Mutex::default(),
             level: parts.entity_types.level().clone(),
             unstarted: unstarted::Unstarted::default(),
+            loss_term: AtomicU64::new(0),
             gate: HandlerGate::default(),
             draining: Arc::default(),
             winding_down: Default::default(),
@@ -241,6 +248,12 @@ impl Region {
     /// Returns the group whose entities the region runs.
     pub(crate) fn group(&self) -> GroupId {
         self.group
+    }
+
+    /// Records that the group may have lost committed entries up to this term, so that followers of maps start over. It does
+    /// nothing if the region is closed, so the caller repeats it until its own table has the record.
+    pub(crate) fn record_loss(&self, term: u64) {
+        self.signal(Signal::RecordLoss(term));
     }
 
     /// Returns how many open requests their callers have given up. They end when their entities get to them.

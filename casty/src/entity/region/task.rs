@@ -28,7 +28,7 @@ use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
 use crate::entity::table::{
-    BatchOutcome, RowName, SharedState, Step, encode_end_sessions, encode_expire, encode_split,
+    BatchOutcome, RowName, SharedState, Step, encode_end_sessions, encode_expire, encode_loss, encode_split,
 };
 use crate::entity::{Router, scan};
 use crate::ledger::Space;
@@ -79,6 +79,8 @@ pub(super) struct Task {
     proposed: Option<Batch>,
     /// Whether a split is being committed. The region stays closed meanwhile.
     is_splitting: bool,
+    /// Whether the record of a loss is being committed.
+    is_recording_loss: bool,
     /// How many times the task has yielded for the next proposal or read index, and since when.
     lingering: Option<(usize, Instant)>,
     gathering: Gathering,
@@ -118,6 +120,7 @@ impl Task {
             ready,
             proposed,
             is_splitting: false,
+            is_recording_loss: false,
             lingering: None,
             gathering: Gathering::default(),
             gathers_until: None,
@@ -193,6 +196,7 @@ impl Task {
         let (region, router, epoch) = (self.region.clone(), self.router.clone(), self.epoch);
         let (parts, group) = (self.parts.clone(), region.group());
         tracing::debug!(%group, term = leader.term, epoch, "region opened");
+        region.loss_term.store(parts.state.loss_term(), Ordering::Release);
         let opening = Opening {
             node: parts.node.clone(),
             group,
@@ -368,6 +372,15 @@ impl Task {
                 // The caller may have stopped waiting.
                 _ = done.send(result.is_ok());
                 self.region.notify.notify_one();
+            }
+            Signal::RecordLoss(term) => self.record_loss(term),
+            Signal::LossProposed => {
+                self.is_recording_loss = false;
+                let term = self.parts.state.loss_term();
+                if self.region.loss_term.swap(term, Ordering::AcqRel) != term {
+                    // Followers at the end of a map would otherwise notice the loss only at its next change.
+                    self.input(now, Input::WakeFeeds);
+                }
             }
             // If the region has closed since, the batch is dropped. It never reached the log.
             Signal::Retry => self.proposed.take().into_iter().for_each(|batch| self.propose(batch)),
@@ -569,6 +582,20 @@ impl Task {
         };
         self.parts.group.propose(leader, batch.command(), Box::new(done));
         self.proposed = Some(batch);
+    }
+
+    /// Proposes the record of a loss of entries up to the term `lost`, unless the table has a later one.
+    fn record_loss(&mut self, lost: u64) {
+        let Some(leader) = self.open.as_ref().map(OpenRegion::leader) else { return };
+        // The record has the term of its leader, because no lost record can have had that one.
+        if self.is_recording_loss || leader.term <= lost || self.parts.state.loss_term() > lost {
+            return;
+        }
+
+        self.is_recording_loss = true;
+        let region = self.region.clone();
+        let done = move |_| region.signal(Signal::LossProposed);
+        self.parts.group.propose(leader, encode_loss(leader.term), Box::new(done));
     }
 
     /// Closes the region and proposes a split, unless an answer that was sent early would be lost.

@@ -45,7 +45,7 @@ pub(crate) use look::{Committed, MapEnds};
 pub(crate) use record::is_known;
 pub(crate) use record::{
     Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_end_sessions, encode_expire,
-    encode_mirror_step, encode_split, is_split,
+    encode_loss, encode_mirror_step, encode_split, is_split,
 };
 pub use remains::RemainsKind;
 pub(crate) use remains::{Hits, Subject};

@@ -8,6 +8,7 @@
 //! 4 first: u8, creates: u8         a split
 //! 5 count request*                 sessions that have ended, each by its last recorded request
 //! 6 step                           a step of a mirror
+//! 7 term                           a loss of committed entries before this term
 //! ```
 //!
 //! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry,
@@ -81,6 +82,8 @@ pub(crate) enum Command<'a> {
     /// Drops the session of each request, unless it has recorded a later one.
     EndSessions(Vec<RequestId>),
     Mirror(Box<MirrorStep>),
+    /// Says that the group may have lost committed entries before this term. Level 5.
+    Loss(u64),
 }
 
 const BATCH: u8 = 0;
@@ -91,6 +94,7 @@ const BATCH_WITH_STEPS: u8 = 3;
 const SPLIT: u8 = 4;
 const END_SESSIONS: u8 = 5;
 const MIRROR: u8 = 6;
+const LOSS: u8 = 7;
 
 /// The size of a small record or step, in bytes.
 const SMALL: usize = 48;
@@ -215,6 +219,13 @@ pub(crate) fn encode_mirror_step(step: &MirrorStep) -> Bytes {
     out.into_boxed_slice().into()
 }
 
+/// Encodes [`Command::Loss`].
+pub(crate) fn encode_loss(term: u64) -> Bytes {
+    let mut out = vec![LOSS];
+    put_number(term, &mut out);
+    out.into()
+}
+
 /// Encodes [`Command::Split`].
 pub(crate) fn encode_split(first: u8, creates: bool) -> Bytes {
     vec![SPLIT, first, creates.into()].into()
@@ -226,7 +237,7 @@ pub(crate) fn is_split(entry: &[u8]) -> bool {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(BATCH..=MIRROR))
+    matches!(entry.first(), None | Some(BATCH..=LOSS))
 }
 
 /// Decodes a log entry. The names and contents in its steps keep the whole entry in memory.
@@ -246,6 +257,7 @@ pub(crate) fn decode_command(bytes: &Bytes) -> Result<Command<'_>, DecodeError> 
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
         Some((&MIRROR, rest)) => Ok(Command::Mirror(decode(rest)?)),
+        Some((&LOSS, rest)) => Ok(Command::Loss(decode(rest)?)),
         Some((&END_SESSIONS, rest)) => Ok(Command::EndSessions(decode(rest)?)),
         Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),

@@ -26,6 +26,9 @@ const END: u8 = 3;
 /// The kind of the section with the mirrors. Level 3.
 const MIRRORS: u8 = 4;
 
+/// The kind of the section with the term of the last loss. Level 5.
+const LOSS_TERM: u8 = 5;
+
 #[derive(Serialize, Deserialize)]
 struct Head {
     applied: u64,
@@ -44,7 +47,16 @@ pub(super) fn encode_head_with(state: &GroupState, applied: u64, mirrors: &Mirro
     let complete = (!state.complete.is_empty()).then(|| encode(&state.complete)).transpose()?;
     let end = (state.end < BUCKETS).then(|| vec![state.end]);
     let mirrors = (!mirrors.is_unused()).then(|| encode(mirrors)).transpose()?;
-    for (kind, section) in [(HANDLED_POSTS, handled), (COMPLETE_INDEXES, complete), (END, end), (MIRRORS, mirrors)] {
+    let loss_term = (state.loss_term > 0).then(|| encode(&state.loss_term)).transpose()?;
+
+    let sections = [
+        (HANDLED_POSTS, handled),
+        (COMPLETE_INDEXES, complete),
+        (END, end),
+        (MIRRORS, mirrors),
+        (LOSS_TERM, loss_term),
+    ];
+    for (kind, section) in sections {
         let Some(section) = section else { continue };
         head.push(kind);
         head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
@@ -58,6 +70,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
     let (mut sections, mut handled, mut end) = (&bytes[used..], HandledPosts::default(), BUCKETS);
     let mut complete = CompleteIndexes::default();
     let mut mirrors = Mirrors::default();
+    let mut loss_term = 0;
     while let Some((kind, rest)) = sections.split_first() {
         let section = rest
             .split_first_chunk()
@@ -68,6 +81,10 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
             (END, Some((&[bucket @ 1..BUCKETS], rest))) => (end, sections) = (bucket, rest),
             (MIRRORS, Some((section, rest))) => {
                 mirrors = decode(section)?;
+                sections = rest;
+            }
+            (LOSS_TERM, Some((section, rest))) => {
+                loss_term = decode(section)?;
                 sections = rest;
             }
             _ => return Err(format!("cannot read section {kind} of a snapshot; is it from a later release?").into()),
@@ -82,6 +99,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
     (state.applied, state.handled, state.end) = (head.applied, handled, end);
     state.complete = complete;
     state.mirrors = mirrors;
+    state.loss_term = loss_term;
     state.sessions = SessionTable::from_parts(head.sessions);
     Ok(())
 }

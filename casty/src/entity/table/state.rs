@@ -37,6 +37,8 @@ pub(crate) struct GroupState {
     pub(super) applied: u64,
     /// The bucket after the last one of the table.
     pub(super) end: u8,
+    /// The term in which the group has last recorded a loss of committed entries, or 0. The cursors of followers depend on it.
+    pub(super) loss_term: u64,
     /// The child of the last split, until the owner of the table takes it.
     pub(super) child: Option<Child>,
     /// `None` for a table that is no replica of a running node.
@@ -84,6 +86,7 @@ impl GroupState {
             mirror_news: watch::Sender::default(),
             applied: 0,
             end: BUCKETS,
+            loss_term: 0,
             child: None,
             rejections: None,
         }
@@ -159,6 +162,10 @@ impl GroupState {
                 self.sessions.end(last);
                 Ok(Applied::default())
             }
+            Command::Loss(term) => {
+                self.loss_term = self.loss_term.max(*term);
+                Ok(Applied::default())
+            }
             Command::Mirror(step) => Ok(Applied { revision: self.apply_mirror_step(step)?, ..Applied::default() }),
             Command::Split { first, creates } => self.split(*first, *creates).map(|()| Applied::default()),
         }
@@ -205,6 +212,11 @@ impl SharedState {
     /// Creates a shared table.
     pub(crate) fn new(state: GroupState) -> Self {
         Self(Arc::new(Mutex::new(state)))
+    }
+
+    /// Returns the term in which the group has last recorded a loss of committed entries, or 0.
+    pub(crate) fn loss_term(&self) -> u64 {
+        self.lock().loss_term
     }
 
     /// Locks the table. Hold the lock only briefly, and never across an await.

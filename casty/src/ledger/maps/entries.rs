@@ -55,6 +55,12 @@ impl StoredEntries for Entries {
     }
 
     fn owner_hash(&self) -> u64 {
-        stable_hash_parts(&[&self.group.cluster_id().to_le_bytes(), self.owner.id().as_str().as_bytes()])
+        let cluster = self.group.cluster_id().to_le_bytes();
+        let owner = self.owner.id().as_str().as_bytes();
+        match self.group.loss_term() {
+            // The cursors of earlier releases have no term.
+            0 => stable_hash_parts(&[&cluster, owner]),
+            term => stable_hash_parts(&[&cluster, owner, &term.to_le_bytes()]),
+        }
     }
 }

@@ -162,11 +162,16 @@ impl Replicas {
         let Some(topology) = self.core.topology().filter(|_| is_open) else { return Ok(None) };
         tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
         let has_entities = topology.followers(id).is_none();
+        let lost = group.last().map(|last| last.term);
         self.remove_region(id);
         self.core.host().give_up(group, !has_entities).await?;
         durably(|done| self.core.stores().forget(id, done)).await?;
         if has_entities {
             self.try_open(id, &[]).await?;
+            // If a voter's folder was reverted, no other replica knows of the loss.
+            if let Some(group) = self.core.host().group(id) {
+                group.set_unrecorded_loss(lost);
+            }
             return Ok(None);
         }
         let Some(machine) = machine(&topology) else { return Ok(None) };

@@ -8,6 +8,7 @@ pub(super) mod events;
 pub(super) mod gateway;
 pub(super) mod group_recovery;
 pub(super) mod level;
+pub(super) mod losses;
 pub(super) mod machines;
 pub(super) mod names;
 pub(super) mod polls;

@@ -41,6 +41,8 @@ pub(super) struct Forgotten {
     /// A leader whose messages this node has refused because it has not asked it yet.
     refused: Mutex<Option<NodeKey>>,
     has_refused: Notify,
+    /// The last term of which the group may have lost committed entries, until its machine has recorded that.
+    pub(super) unrecorded_loss: Mutex<Option<u64>>,
 }
 
 /// How far the log of a replica goes.
@@ -64,7 +66,12 @@ struct Conclusion {
 
 impl Forgotten {
     pub(super) fn new(end: Option<LogPosition>) -> Arc<Self> {
-        Arc::new(Self { end: watch::Sender::new(end), refused: Mutex::default(), has_refused: Notify::new() })
+        Arc::new(Self {
+            end: watch::Sender::new(end),
+            refused: Mutex::default(),
+            has_refused: Notify::new(),
+            unrecorded_loss: Mutex::default(),
+        })
     }
 
     /// Returns where the earlier log ended, as far as this node knows.
@@ -111,6 +118,14 @@ impl Engine {
         self.lacks_forgotten_entries() && self.forgotten.end().is_some_and(LogPosition::is_unknown)
     }
 
+    pub(in crate::raft) fn unrecorded_loss(&self) -> Option<u64> {
+        *self.forgotten.unrecorded_loss.lock()
+    }
+
+    pub(in crate::raft) fn set_unrecorded_loss(&self, term: Option<u64>) {
+        *self.forgotten.unrecorded_loss.lock() = term;
+    }
+
     /// Finds out how far the earlier log can have gone, if this is unknown.
     pub(super) async fn recall(self, mesh: Arc<Mesh>, log: Arc<dyn LogStore>) {
         let Some(unknown) = self.forgotten.end().filter(|end| end.is_unknown()) else { return };
@@ -127,6 +142,7 @@ impl Engine {
                 && known.is_none_or(|known| found.end < known)
             {
                 if found.may_lack_writes {
+                    self.set_unrecorded_loss(Some(found.end.term));
                     tracing::error!(
                         group = %self.group,
                         "most replicas may lack their latest writes, after a loss of power or damage on a disk; the group continues from the \

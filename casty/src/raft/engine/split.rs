@@ -89,6 +89,10 @@ impl OpenGroup {
     /// Applies the log up to an entry and saves the state, so that a split has little to write. `None` if this replica cannot split.
     pub(super) async fn prepare_split(&self, index: u64) -> Option<()> {
         self.replica.parent.as_ref().filter(|parent| parent.can_split() && !self.log.is_full())?;
+        // The child has to inherit the record.
+        if self.forgotten.unrecorded_loss.lock().is_some() {
+            return None;
+        }
         timeout(PREPARATION_MAX, self.core.applies(|applied| applied.index >= index)).await.ok()?.then_some(())?;
         match self.replica.snapshots.clone() {
             Some(store) => self.replica.save(self.replica.lock().await, store).await.ok(),

@@ -32,8 +32,12 @@ pub(super) fn term_after(known: u64) -> u64 {
 }
 
 impl Engine {
-    /// Makes this node the only voter, and appends commands in a term above `seen`. The node still has to be elected.
-    pub(in crate::raft) async fn take_over(&self, seen: u64, commands: Vec<Bytes>) -> Result<(), RaftError> {
+    /// Makes this node the only voter, and appends the commands for a term above `seen`. The node still has to be elected.
+    pub(in crate::raft) async fn take_over(
+        &self,
+        seen: u64,
+        commands: impl FnOnce(u64) -> Vec<Bytes>,
+    ) -> Result<(), RaftError> {
         let failed = |why: String| RaftError::NotReconfigured { group: self.group, why };
         let last = self.core.raft.data_metrics().borrow_watched().last_log;
         let known = self.core.raft.metrics().borrow_watched().current_term;
@@ -41,7 +45,7 @@ impl Engine {
         let terms = [last.as_ref().map(position), self.forgotten.end()].into_iter().flatten().map(|at| at.term);
         let term = term_after(terms.fold(known.max(seen), u64::max));
         let membership = Membership::new_with_defaults(vec![[self.me.0].into()], []);
-        let commands = commands.into_iter().map(|command| EntryPayload::Normal(Command(command)));
+        let commands = commands(term).into_iter().map(|command| EntryPayload::Normal(Command(command)));
         let payloads = [EntryPayload::Membership(membership)].into_iter().chain(commands);
         let first = last.as_ref().map_or(0, |last| last.index + 1);
         let entry = |(index, payload)| Entry::new(log_id(LogPosition { term, index }), payload);

@@ -20,7 +20,7 @@ async fn with_survivors(survivors: &[usize]) -> Cluster {
 async fn a_survivor_keeps_its_log_and_gets_new_voters() {
     let cluster = with_survivors(&[2, 4]).await;
     let survivor = &cluster.nodes[4].group;
-    soon("the survivor leads", survivor.take_over(0, vec![command(10)])).await.unwrap();
+    soon("the survivor leads", survivor.take_over(0, |_| vec![command(10)])).await.unwrap();
     cluster.write(4, 11..20).await;
     assert_eq!(survivor.voter_sets(), [[key(4)].into()]);
     // The other survivor still has the old membership. It follows the new leader.
@@ -49,7 +49,7 @@ async fn a_node_without_a_log_starts_the_group_anew() {
         cluster.nodes[lost].host.shutdown().await;
     }
     cluster.add(3, &RaftSettings::default(), &[], |_| {}).await;
-    soon("the new node leads", cluster.nodes[3].group.take_over(0, Vec::new())).await.unwrap();
+    soon("the new node leads", cluster.nodes[3].group.take_over(0, |_| Vec::new())).await.unwrap();
     let (_, first) = cluster.leader_among(&[3]).await;
     assert!(first.term > last.term, "other nodes would ignore the new leader");
     cluster.write(3, 0..3).await;

@@ -35,7 +35,7 @@ pub(crate) trait StoredEntries: Send + Sync {
     /// Offers `scan` the entries of a map as its next layers.
     fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError>;
 
-    /// Returns a hash of the entity and its cluster, which a restore changes.
+    /// Returns a hash of the entity and its cluster, which a restore or a loss of committed entries changes.
     fn owner_hash(&self) -> u64 {
         0
     }

@@ -9,7 +9,7 @@ use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::mirrors::{Action, Cursor, MapsOfType, Mark, Marked, MirrorStep, RowRefusal, Settled, Shape};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
-    encode_batch_header, encode_end_sessions, encode_expire, encode_mirror_step, encode_split, is_known,
+    encode_batch_header, encode_end_sessions, encode_expire, encode_loss, encode_mirror_step, encode_split, is_known,
 };
 use crate::ledger::{Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name};
 use crate::raft::{Envelope, Machine};
@@ -99,6 +99,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
         Command::Batch(records, steps) => with_steps(records, steps),
         Command::Expire(origin) => expire(*origin),
         Command::Mirror(step) => encode_mirror_step(step).into(),
+        Command::Loss(term) => encode_loss(*term).into(),
         Command::EndSessions(last) => encode_end_sessions(last).into(),
         Command::Split { first, creates } => encode_split(*first, *creates).into(),
     }
@@ -131,7 +132,7 @@ fn expire(origin: NodeKey) -> Vec<u8> {
 }
 
 pub(super) fn all_log_entries() -> Vec<Vec<u8>> {
-    [log_entries(), vec![entry_of_data()], entries_of_mirror()].concat()
+    [log_entries(), vec![entry_of_data(), encode_loss(300).into()], entries_of_mirror()].concat()
 }
 
 /// Returns entries that one table can apply in this order.
@@ -281,7 +282,8 @@ fn in_pinned_order(batch: &RowBatch) -> Vec<u8> {
     sorted.build().bytes().to_vec()
 }
 
-/// Returns one table for each number of applied entries, from none to all, one with maps, indexes and flows, and one with a mirror.
+/// Returns one table for each number of applied entries, from none to all, one with maps, indexes and flows, one with a mirror, and
+/// one after a loss.
 fn tables() -> Vec<SharedState> {
     let made = |entries: &[Vec<u8>]| {
         let mut table = table();
@@ -294,6 +296,6 @@ fn tables() -> Vec<SharedState> {
     let entries = log_entries();
     (0..=entries.len())
         .map(|count| made(&entries[..count]))
-        .chain([made(&[entry_of_data()]), made(&entries_of_mirror())])
+        .chain([made(&[entry_of_data()]), made(&entries_of_mirror()), made(&[encode_loss(300).into()])])
         .collect()
 }

@@ -566,6 +566,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
             is_stale: true,
         }),
         ControlMessage::Crowded(vec![1 << 60, 7]),
+        ControlMessage::Loss { group: GroupId(1), term: 300 },
         ControlMessage::Program(AnnouncedProgram {
             outline: Outline {
                 types: [(7, 0)].into(),

@@ -8,12 +8,12 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node,
 
 use crate::machines::store::{Names, names, put};
 
-fn journaled(config: NodeConfig) -> NodeConfig {
+pub(super) fn journaled(config: NodeConfig) -> NodeConfig {
     casty_tests::cluster::steady(config).durability(Durability::balanced())
 }
 
 /// Copies the folders as a loss of power at this moment would leave them.
-fn as_after_a_blackout(folders: &Folders) -> Folders {
+pub(super) fn as_after_a_blackout(folders: &Folders) -> Folders {
     let copies = Folders::new(folders.len());
     for number in 0..folders.len() {
         for file in ["casty.redb", "casty.journal"] {

@@ -10,6 +10,7 @@ mod failing;
 #[cfg(target_os = "linux")]
 mod faulty;
 mod first_release;
+mod followers;
 mod identity;
 #[cfg(target_os = "linux")]
 mod kills;

@@ -211,6 +211,7 @@ impl OpenRegion {
             Input::Passivate => self.cells.passivate(now),
             Input::EndUnusedSessions => self.sessions.order_sweep(),
             Input::ExpireNotes => self.notes.expire(now),
+            Input::WakeFeeds => self.notes.all_changed(&mut ready.answers),
             Input::StartSingletons => self.start_singletons(now, ready),
         }
     }

@@ -102,6 +102,13 @@ impl Notes {
         }
     }
 
+    /// Notifies all feeds, and removes their notes.
+    pub(super) fn all_changed(&mut self, out: &mut Outbox) {
+        for subject in self.notes.keys().copied().collect::<Vec<_>>() {
+            self.notify(subject, None, out);
+        }
+    }
+
     /// Notes that a record in this batch ends a run. A feed may ask for that run until the commit.
     pub(super) fn ends_in(&mut self, batch: u64, run: Run, content: Bytes) {
         self.ending.push_back((batch, run, content));

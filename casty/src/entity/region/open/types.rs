@@ -149,6 +149,8 @@ pub(crate) enum Input {
     /// Ask idle entities to leave memory.
     Passivate,
     ExpireNotes,
+    /// All feeds have to read again.
+    WakeFeeds,
     EndUnusedSessions,
     StartSingletons,
 }

@@ -28,7 +28,7 @@ pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
 use crate::base::{BUCKETS, GroupId, Level, NodeKey, ThreadRng, label, line};
 use crate::codec::EncodeError;
-use crate::entity::table::encode_split;
+use crate::entity::table::{encode_loss, encode_split};
 use crate::ledger::millis;
 use crate::node::ask::{answer_later, ask_node, ask_nodes};
 use crate::node::cluster::meta::audit::{Act, Change};
@@ -289,7 +289,12 @@ impl Recoveries {
             .collect();
         // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
         let seen = self.polls.highest(Poll::HighestTerm).await;
-        open.take_over(seen, commands).await?;
+        // A node that has just restarted may not know the level yet.
+        let has_table = self.core.topology().is_some_and(|now| group.is_data(now.families()));
+        self.core.wait_until(deadline, || !has_table || self.core.has_caught_up()).await;
+        let records_loss = has_table && self.core.level() >= Level::RECORDED_LOSSES;
+        open.take_over(seen, |term| commands.into_iter().chain(records_loss.then(|| encode_loss(term))).collect())
+            .await?;
 
         // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
         if let Some(group) = self.core.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
