@@ -1,6 +1,7 @@
 //! The interface through which the layers above receive frames and events.
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
 use crate::base::{NodeId, NodeKey};
 use crate::net::wire::{Kind, Member};
@@ -45,6 +46,12 @@ pub trait Inbound: Send + Sync + 'static {
     /// Returns the last incarnation of a node that the cluster has had, including nodes that are gone.
     fn last_incarnation(&self, _node: &NodeId) -> Option<u64> {
         None
+    }
+
+    /// Answers the question of a node that has no link yet, because it has not chosen its incarnation.
+    #[doc(hidden)]
+    fn answer_starting_node(&self, _node: NodeId, _question: Bytes) -> BoxFuture<'static, Option<Vec<u8>>> {
+        Box::pin(async { None })
     }
 }
 

@@ -1,21 +1,23 @@
 //! A node that already listens, but does not take part in a cluster yet.
 //!
 //! In this state it asks its seeds for the last incarnation of its name. If the clock of its machine is behind, the other
-//! nodes would otherwise refuse it as an old incarnation.
+//! nodes would otherwise refuse it as an old incarnation. A damaged node also asks here whether it may replace itself,
+//! because the mere news of a later incarnation would end the earlier one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::membership::Membership;
 use super::mesh::Mesh;
-use super::transport::{Connector, acceptor_handshake, most_common};
+use super::transport::{Connector, acceptor_handshake, most_common, receive_body, send_body};
 use super::trust::Trust;
 use super::wire::{ASKING, Access, HandshakeError, Member, Purpose};
 use super::{Cluster, ClusterError, Discovery, Inbound, Listener, Net, Settings, limits, transport};
@@ -29,6 +31,9 @@ const OTHERS_AFTER: Duration = Duration::from_millis(200);
 
 /// How long a node waits for a member to dial it, if no seed is in a cluster. The seeds may have failed together with this node.
 const DIALLED_AFTER: Duration = Duration::from_millis(100);
+
+/// How soon a node repeats its question to a member.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 /// A node that listens, but does not answer yet.
 pub(crate) struct Listening {
@@ -97,6 +102,71 @@ impl Listening {
             () = find_diallers(&mut **listener, trust, &me, &found) => Ok(None),
         }
     }
+
+    /// Repeats a question to the seeds in this cluster, and to the members that dial this node, until the future is dropped.
+    pub(crate) async fn ask_members(&mut self, cluster_id: u64, question: &[u8], answers: mpsc::Sender<Bytes>) {
+        // `begin` has checked the address.
+        let Ok(me) = Settings { incarnation: ASKING, ..self.settings.clone() }.member(self.port) else { return };
+        let Self { settings, listener, trust, net, discoveries, .. } = self;
+        let connector = Connector {
+            me: &me,
+            cluster_name: &settings.cluster_name,
+            cluster_id: Some(cluster_id),
+            trust,
+            net: &**net,
+            handshake_max: settings.timings.handshake_max,
+        };
+
+        let (found, mut addresses) = mpsc::channel(2 * limits::DISCOVERED_MAX);
+        let find_seeds = async {
+            for addr in discover(discoveries, Instant::now() + ANSWER_AFTER).await {
+                let _ = found.try_send(addr);
+            }
+        };
+        let ask_all = async {
+            let mut known = BTreeSet::new();
+            let mut asking = FuturesUnordered::new();
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(addr) = addresses.recv() => {
+                        if known.len() < 2 * limits::DISCOVERED_MAX && known.insert(addr.clone()) {
+                            asking.push(keep_asking(&connector, addr, question, &answers));
+                        }
+                    }
+                    Some(()) = asking.next() => {}
+                }
+            }
+        };
+        tokio::join!(biased; find_seeds, ask_all, find_diallers(&mut **listener, trust, &me, &found));
+    }
+}
+
+/// Sends a question to an address again and again, and passes each answer on.
+async fn keep_asking(connector: &Connector<'_>, addr: String, question: &[u8], answers: &mpsc::Sender<Bytes>) {
+    let ask = async || {
+        let mut member = connector.connect(&addr, Purpose::Question).await.ok()?;
+        // A node that has not met its leader yet accepts diallers of any cluster.
+        if member.cluster_id != connector.cluster_id {
+            return None;
+        }
+        send_body(&mut member.writer, question).await.ok()?;
+        receive_body(&mut member.reader).await.ok()
+    };
+    loop {
+        if let Some(answer) = ask().await
+            && answers.send(answer).await.is_err()
+        {
+            return;
+        }
+        sleep(ASK_AGAIN_AFTER).await;
+    }
+}
+
+/// Returns the addresses of all discoveries, or none if one of them misses the deadline.
+async fn discover(discoveries: &[Arc<dyn Discovery>], deadline: Instant) -> BTreeSet<String> {
+    let found = timeout_at(deadline, join_all(discoveries.iter().map(|discovery| discovery.addresses()))).await;
+    found.into_iter().flatten().flatten().flatten().take(limits::DISCOVERED_MAX).collect_tree()
 }
 
 /// Sends the address of each node that dials this one. These are members of a cluster that know an earlier incarnation.
@@ -129,9 +199,7 @@ async fn find_last(
 ) -> Result<Option<u64>, ClusterError> {
     let begun = Instant::now();
     let mut deadline = begun + ANSWER_AFTER;
-    let found = timeout_at(deadline, join_all(discoveries.iter().map(|discovery| discovery.addresses()))).await;
-    let mut addresses: BTreeSet<String> =
-        found.into_iter().flatten().flatten().flatten().take(limits::DISCOVERED_MAX).collect_tree();
+    let mut addresses = discover(discoveries, deadline).await;
     let mut answers: FuturesUnordered<_> = addresses.iter().map(|addr| ask(connector, addr.clone())).collect();
     let mut seeds = Vec::new();
     loop {

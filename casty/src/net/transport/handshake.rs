@@ -3,6 +3,7 @@
 use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
@@ -141,6 +142,19 @@ impl AcceptedConnection {
     /// Returns the terms that the two sides agreed on.
     pub(crate) fn terms(&self) -> Terms {
         self.exchange.terms()
+    }
+}
+
+/// Sends the question or the answer on a connection with [`Purpose::Question`](crate::net::wire::Purpose::Question).
+pub(crate) async fn send_body(writer: &mut Writer, body: &[u8]) -> io::Result<()> {
+    send(writer, &encode_frame(Kind::NODE, body)?).await
+}
+
+/// Receives such a question or answer.
+pub(crate) async fn receive_body(reader: &mut Reader) -> Result<Bytes, HandshakeError> {
+    match reader.next(Duration::MAX).await?.ok_or(HandshakeError::Closed)? {
+        (Kind::NODE, body) => Ok(body),
+        _ => Err(HandshakeError::NotCasty),
     }
 }
 

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::door::{HandshakeSlots, Slot};
-use super::handshake::{AcceptedConnection, acceptor_handshake, within};
+use super::handshake::{AcceptedConnection, acceptor_handshake, receive_body, send_body, within};
 use super::keep::check;
 use super::link::Link;
 use super::peers::{Admitted, Connection};
@@ -77,6 +77,11 @@ async fn serve(mesh: Arc<Mesh>, stream: Box<dyn Stream>, from: String, slot: Slo
             }
         }
         Ok(Admission::Answer) => answer(&mesh, accepted).await,
+        Ok(Admission::Question) => {
+            drop(slot);
+            // The dialler asks again if it gets no answer.
+            let _ = answer_question(&mesh, accepted).await;
+        }
         Ok(Admission::Introduction) => {
             drop(slot);
             let asker = accepted.hello.member.clone();
@@ -111,6 +116,18 @@ async fn answer(mesh: &Mesh, mut accepted: AcceptedConnection) {
     // The dialler may have disconnected already. Then the answer is not needed.
     let _ = within(max, accepted.welcome(&mesh.me, mesh.cluster_id())).await;
     let _ = within(max, accepted.writer.shutdown()).await;
+}
+
+/// Passes the question of a starting node to the layers above, and sends their answer.
+async fn answer_question(mesh: &Mesh, mut accepted: AcceptedConnection) -> Result<(), HandshakeError> {
+    let max = mesh.timings.handshake_max;
+    within(max, accepted.welcome(&mesh.me, mesh.cluster_id())).await?;
+    let question = within(max, receive_body(&mut accepted.reader)).await?;
+
+    if let Some(answer) = mesh.inbound.answer_starting_node(accepted.hello.member.id, question).await {
+        within(max, send_body(&mut accepted.writer, &answer)).await?;
+    }
+    within(max, accepted.writer.shutdown()).await
 }
 
 /// Handles a link that a peer dialled, until it ends.
@@ -158,6 +175,8 @@ async fn link(mesh: &Arc<Mesh>, mut accepted: AcceptedConnection, from: &str, no
 enum Admission {
     /// The dialler gets this node's identity.
     Answer,
+    /// The dialler gets the answer of the layers above to its question.
+    Question,
     /// If the dialler can be dialled itself, it gets this node's identity, and this node then opens a link with it.
     Introduction,
     /// The connection is the control lane of a new link, if the dialler can be dialled itself.
@@ -210,6 +229,7 @@ fn authorize(mesh: &Arc<Mesh>, accepted: &AcceptedConnection) -> Result<Admissio
             let introduced = hello.purpose == Purpose::Ask && peers.dials(them.key);
             Ok(if introduced { Admission::Introduction } else { Admission::Answer })
         }
+        Purpose::Question => Ok(Admission::Question),
         Purpose::Link { to, .. } | Purpose::Bulk { to, .. } if to != me.key => {
             Err(Reason::OtherNode { wanted: to, mine: Box::new(me.clone()) })
         }

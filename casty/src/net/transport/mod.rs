@@ -35,5 +35,7 @@ pub(super) use seeds::{Seeds, discover, most_common};
 
 #[cfg(test)]
 pub(super) use handshake::dialler_handshake;
-pub(super) use handshake::{AcceptedConnection, DialledConnection, Writer, acceptor_handshake, within};
+pub(super) use handshake::{
+    AcceptedConnection, DialledConnection, Writer, acceptor_handshake, receive_body, send_body, within,
+};
 pub(super) use writer::write_frames;

@@ -122,6 +122,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         hello(Purpose::Link { to: NodeKey(9), nonce: 300 }),
         hello(Purpose::Bulk { to: NodeKey(9), nonce: 7 }),
         hello(Purpose::Direct { nonce: 7 }),
+        hello(Purpose::Question),
     ];
     let (old, new) = (Box::new(member("b", 1)), Box::new(member("b", 2)));
     let refusals = [

@@ -36,6 +36,8 @@ pub(crate) enum Purpose {
     /// As `Client`, for a further connection of a client that has a gateway. It gives up its place to the only connection of another
     /// client. Level 2.
     Direct { nonce: u64 },
+    /// A starting node sends one frame to the layers above, and gets one back. The connection ends with it. Level 5.
+    Question,
 }
 
 impl Purpose {
