@@ -127,7 +127,7 @@ impl KnownDamage {
 }
 
 /// Returns why the file in a folder is damaged, if the folder has a note.
-#[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
+#[cfg(test)]
 pub(super) fn read_note(folder: &Path) -> io::Result<Option<String>> {
     folder.to_owned().read(NOTE)
 }
@@ -136,7 +136,6 @@ pub(super) fn read_note(folder: &Path) -> io::Result<Option<String>> {
 ///
 /// If it is, this removes the note. The check of pages may be wrong then, so the next process takes the checksum of each page from its
 /// bytes, while redb checks the file once more.
-#[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
 pub(super) fn clear_if_sound(folder: &Path) -> Result<bool, StoreError> {
     let (_lock, path) = (FolderLock::take(folder)?, folder.join(FILE));
     clear_if_sound_on(&path, &folder.to_owned(), &|| ReadOnlyFile::open(&path), &|| unsynced::read_journal(folder))

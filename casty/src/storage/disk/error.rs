@@ -155,6 +155,6 @@ fn remedy_for_damage(file: &std::path::Path) -> &'static str {
     if file.ends_with(super::ClusterFile::NAME) {
         return "use another backup, or another copy of this one";
     }
-    "move its folder away and start the node as a new node, which gets its data from the other nodes, or restore a copy of the folder \
-     if the node has not run since that copy was made"
+    "the node repairs itself at its next start if the other nodes can do without it; otherwise, if they have all data, move its \
+     folder away and start it as a new node, or else restore a backup"
 }

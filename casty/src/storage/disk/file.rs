@@ -356,6 +356,7 @@ pub(super) fn builder() -> Builder {
 /// Creates an empty file in a folder. It gets its name when it is complete, because each start would take a part of one for damage.
 fn create(folder: &Path) -> Result<(), StoreError> {
     let io = |why: io::Error| StoreError::Io { file: folder.to_owned(), why: why.into() };
+    super::folder::remove_notes(&folder.to_owned()).map_err(io)?;
     let unfinished = folder.join(UNFINISHED);
     let file = private::open_file(&unfinished).map_err(io)?;
     file.set_len(0).map_err(io)?;

@@ -16,6 +16,7 @@ mod delayed_sync;
 mod direct_file;
 mod error;
 mod file;
+mod folder;
 mod frames;
 mod free_space;
 mod full_disk;
@@ -44,6 +45,8 @@ mod settings;
 #[cfg(feature = "testkit")]
 #[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
 mod simulated;
+#[cfg(feature = "sim-core")]
+mod simulated_folder;
 mod sizes;
 mod slow_disk;
 mod snapshots;
@@ -82,12 +85,15 @@ use writer::Writer;
 
 pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
+pub(crate) use folder::{DataFolder, FolderMember};
 pub(crate) use free_space::{check_backup_room, used_and_free};
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
 #[cfg(feature = "testkit")]
 pub(crate) use simulated::SimulatedDisk;
+#[cfg(feature = "sim-core")]
+pub(crate) use simulated_folder::SimulatedFolder;
 pub(super) use state::read_unsaved;
 
 /// Keeps all data of a node in one file and its journal. The folder of the file belongs to one process at a time.

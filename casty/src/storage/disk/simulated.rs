@@ -261,11 +261,36 @@ impl SimulatedDisk {
     }
 
     /// Works like [`damage::clear_if_sound`]. No process may use the disk.
-    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
     pub(crate) fn clear_if_sound(&self) -> Result<bool, StoreError> {
         let file = || Ok(ReadOnlyFile::new(Box::new(self.file.clone()))?);
         let journal = || Ok(self.journal.0.lock().bytes.clone());
         damage::clear_if_sound_on(&Path::new("simulated").join(FILE), &self.notes, &file, &journal)
+    }
+}
+
+/// The disk as a [directory](super::SimulatedFolder).
+#[cfg(feature = "sim-core")]
+impl SimulatedDisk {
+    pub(super) fn notes(&self) -> &dyn NoteFolder {
+        &self.notes
+    }
+
+    pub(super) fn has_file(&self) -> bool {
+        !self.file.0.lock().bytes.is_empty()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.file.0.lock().is_full
+    }
+
+    /// Empties the file and the journal durably. No store may be open.
+    pub(super) fn remove_files(&self) {
+        for file in self.files() {
+            let mut state = file.0.lock();
+            state.bytes.clear();
+            state.durable.clear();
+            state.unsynced.clear();
+        }
     }
 }
 

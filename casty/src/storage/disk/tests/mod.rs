@@ -13,6 +13,7 @@ mod reopening;
 mod rewrite;
 mod rows;
 mod salvage;
+mod setting_aside;
 mod sizes;
 mod splits;
 mod staged;

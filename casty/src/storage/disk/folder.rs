@@ -1,0 +1,240 @@
+//! The data directory of a node as a whole: which member it belongs to, whether it may be opened, and the files that a
+//! repair sets aside.
+
+use std::fs;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::damage::{self, NoteFolder};
+use super::file::FILE;
+use super::frames::JOURNAL;
+use super::lock::FolderLock;
+use super::unsynced::{GIVEN_UP, MARK};
+use super::{DiskSettings, DiskStores, Identity, StoreError, check_backup_room};
+use crate::base::NodeKey;
+use crate::storage::MemoryBudget;
+use crate::storage::private::{self, sync_folder};
+
+/// The name of the note with the [`FolderMember`].
+const MEMBER: &str = "member";
+
+/// The name of a note that keeps the node from opening its file.
+const OUTDATED: &str = "outdated";
+
+/// Why a directory with that note is not opened.
+const IS_OUTDATED: &str = "it is an old copy, which lacks votes and writes that the cluster counts on";
+
+/// The member of a cluster whose data a directory has. It is stored beside the file, which may be too damaged to tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FolderMember {
+    pub(crate) cluster_id: u64,
+    pub(crate) incarnation: u64,
+}
+
+/// The data directory of a node. All methods may block.
+#[derive(Clone)]
+pub(crate) struct DataFolder {
+    pub(super) identity: Identity,
+    pub(super) disk: Arc<dyn FolderDisk>,
+}
+
+/// The real or simulated disk under a [`DataFolder`].
+pub(super) trait FolderDisk: Send + Sync {
+    fn notes(&self) -> &dyn NoteFolder;
+
+    /// Returns the path of the file, if it exists.
+    fn file(&self) -> Option<PathBuf>;
+
+    fn open(&self, identity: &Identity) -> Result<Arc<DiskStores>, StoreError>;
+
+    fn clear_if_sound(&self) -> Result<bool, StoreError>;
+
+    fn has_room_for_copy(&self) -> bool;
+
+    fn set_aside(&self, replaced: NodeKey) -> Result<(), StoreError>;
+
+    fn delete_set_aside(&self, replaced: NodeKey) -> io::Result<bool>;
+}
+
+impl DataFolder {
+    /// Returns a real directory, for a program that can read levels up to `newest_level`.
+    pub(crate) fn at(
+        path: PathBuf,
+        identity: Identity,
+        settings: DiskSettings,
+        budget: MemoryBudget,
+        newest_level: u16,
+    ) -> Self {
+        Self { identity, disk: Arc::new(RealFolder { path, settings, budget, newest_level }) }
+    }
+
+    /// Opens the store, or creates it.
+    pub(crate) fn open(&self) -> Result<Arc<DiskStores>, StoreError> {
+        match self.disk.file() {
+            Some(file) if self.note(OUTDATED).is_some() => {
+                Err(StoreError::Corrupted { file, why: IS_OUTDATED.to_owned() })
+            }
+            _ => self.disk.open(&self.identity),
+        }
+    }
+
+    /// Returns why the closed store needs a repair.
+    ///
+    /// If an earlier process has noted damage, this checks the whole file first. So a false alarm replaces no node.
+    pub(crate) fn confirm_damage(&self) -> Result<Option<String>, StoreError> {
+        // The notes are about a file that is gone. They are removed when the next one is created.
+        if self.disk.file().is_none() {
+            return Ok(None);
+        }
+        if self.note(OUTDATED).is_some() {
+            return Ok(Some(IS_OUTDATED.to_owned()));
+        }
+
+        let Some(why) = self.note(damage::NOTE) else { return Ok(None) };
+        match self.disk.clear_if_sound() {
+            Ok(true) => Ok(None),
+            Err(locked @ StoreError::Locked { .. }) => Err(locked),
+            // The check also fails if the disk cannot read a page.
+            Ok(false) | Err(_) => Ok(Some(why)),
+        }
+    }
+
+    /// Returns whether a note casts doubt on the store.
+    #[cfg(feature = "sim-core")]
+    pub(super) fn is_suspect(&self) -> bool {
+        self.note(OUTDATED).or_else(|| self.note(damage::NOTE)).is_some()
+    }
+
+    /// Keeps the store from being opened again.
+    pub(crate) fn note_outdated(&self) -> io::Result<()> {
+        note_outdated(self.disk.notes())
+    }
+
+    pub(crate) fn member(&self) -> Option<FolderMember> {
+        let text = self.note(MEMBER)?;
+        let (cluster_id, rest) = text.split_once(' ')?;
+        let (incarnation, key) = rest.split_once(' ')?;
+        let cluster_id = u64::from_str_radix(cluster_id, 16).ok()?;
+        let incarnation = incarnation.parse().ok()?;
+
+        // The key covers the name. A node must never set the files of another one aside.
+        let is_own = key == NodeKey::new(&self.identity.node, incarnation).to_string();
+        is_own.then_some(FolderMember { cluster_id, incarnation })
+    }
+
+    pub(crate) fn set_member(&self, member: FolderMember) -> io::Result<()> {
+        if self.member() == Some(member) {
+            return Ok(());
+        }
+        let FolderMember { cluster_id, incarnation } = member;
+        let key = NodeKey::new(&self.identity.node, incarnation);
+        self.disk.notes().write(MEMBER, &format!("{cluster_id:016x} {incarnation} {key}"))
+    }
+
+    /// Returns whether the disk has space for a second store of this size.
+    pub(crate) fn has_room_for_copy(&self) -> bool {
+        self.disk.has_room_for_copy()
+    }
+
+    /// Moves the closed store of an incarnation out of the way. The next one is empty, and
+    /// [has lost](crate::storage::Stores::has_lost) its data.
+    pub(crate) fn set_aside(&self, replaced: NodeKey) -> Result<(), StoreError> {
+        self.disk.set_aside(replaced)
+    }
+
+    /// Deletes the store that was set aside for this incarnation. Returns whether there was one.
+    pub(crate) fn delete_set_aside(&self, replaced: NodeKey) -> io::Result<bool> {
+        self.disk.delete_set_aside(replaced)
+    }
+
+    /// Returns the text of a note. If the directory cannot be read, opening the store reports that.
+    fn note(&self, name: &str) -> Option<String> {
+        self.disk.notes().read(name).ok().flatten()
+    }
+}
+
+fn note_outdated(notes: &dyn NoteFolder) -> io::Result<()> {
+    notes.write(OUTDATED, &format!("casty does not open {FILE}: {IS_OUTDATED}."))
+}
+
+/// Removes the notes about an earlier file, before a new one is created.
+pub(super) fn remove_notes(notes: &dyn NoteFolder) -> io::Result<()> {
+    notes.remove(damage::NOTE)?;
+    notes.remove(OUTDATED)
+}
+
+struct RealFolder {
+    path: PathBuf,
+    settings: DiskSettings,
+    budget: MemoryBudget,
+    newest_level: u16,
+}
+
+impl RealFolder {
+    /// Moves the file and its journal into a directory of their own, which `casty inspect` and `casty recover` can read.
+    fn move_files(&self, replaced: NodeKey) -> io::Result<()> {
+        // A file without its journal must never be opened, even if the process is killed now.
+        note_outdated(&self.path)?;
+
+        // A second repair of this incarnation must not overwrite the files of the first.
+        let mut folders = (1_u32..).map(|number| self.path.join(format!("{}{number}", set_aside_prefix(replaced))));
+        let to = folders.find(|to| !to.join(FILE).exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        private::create_folder(&to)?;
+
+        // The file goes last, so a new one never meets the old journal.
+        for name in [JOURNAL, MARK, FILE] {
+            if self.path.join(name).try_exists()? {
+                fs::rename(self.path.join(name), to.join(name))?;
+                sync_folder(&to)?;
+                sync_folder(&self.path)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl FolderDisk for RealFolder {
+    fn notes(&self) -> &dyn NoteFolder {
+        &self.path
+    }
+
+    fn file(&self) -> Option<PathBuf> {
+        Some(self.path.join(FILE)).filter(|file| file.exists())
+    }
+
+    fn open(&self, identity: &Identity) -> Result<Arc<DiskStores>, StoreError> {
+        DiskStores::open_at(&self.path, identity, &self.settings, self.budget, self.newest_level).map(Arc::new)
+    }
+
+    fn clear_if_sound(&self) -> Result<bool, StoreError> {
+        damage::clear_if_sound(&self.path)
+    }
+
+    fn has_room_for_copy(&self) -> bool {
+        let bytes = fs::metadata(self.path.join(FILE)).map_or(0, |file| file.len());
+        check_backup_room(&self.path, bytes).is_ok()
+    }
+
+    fn set_aside(&self, replaced: NodeKey) -> Result<(), StoreError> {
+        let _lock = FolderLock::take(&self.path)?;
+        self.move_files(replaced).map_err(|why| StoreError::Io { file: self.path.clone(), why: why.into() })
+    }
+
+    fn delete_set_aside(&self, replaced: NodeKey) -> io::Result<bool> {
+        let prefix = set_aside_prefix(replaced);
+        let mut has_deleted = false;
+        for entry in fs::read_dir(&self.path)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with(&prefix) {
+                fs::remove_dir_all(entry.path())?;
+                has_deleted = true;
+            }
+        }
+        Ok(has_deleted)
+    }
+}
+
+fn set_aside_prefix(replaced: NodeKey) -> String {
+    format!("{GIVEN_UP}-repair-{replaced}-")
+}

@@ -1,0 +1,98 @@
+//! The files that a repair sets aside.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+
+use super::identity;
+use crate::base::{Level, NodeKey};
+use crate::storage::{
+    DataFolder, DiskSettings, FolderMember, Identity, MemoryBudget, OfflineFile, StoreError, Stores, durably,
+};
+
+const OLD: NodeKey = NodeKey(7);
+
+fn folder_of(path: &Path, identity: Identity) -> DataFolder {
+    DataFolder::at(path.to_owned(), identity, DiskSettings::default(), MemoryBudget::default(), Level::NEWEST)
+}
+
+async fn store_record(folder: &DataFolder, record: &'static str) {
+    let stores = folder.open().unwrap();
+    durably(|done| stores.save_record(Bytes::from(record), done)).await.unwrap();
+    stores.close().await;
+}
+
+fn set_aside_path(path: &Path, number: u32) -> PathBuf {
+    path.join(format!("casty.redb.given-up-repair-{OLD}-{number}"))
+}
+
+fn record_in(path: &Path) -> Bytes {
+    OfflineFile::open(path).unwrap().record().unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn a_kill_at_each_step_leaves_either_the_old_files_closed_or_a_store_that_has_lost_them() {
+    let names = ["casty.journal", "unsynced", "casty.redb"];
+    for moved in 0..=names.len() {
+        let path = tempfile::tempdir().unwrap();
+        let (path, folder) = (path.path(), folder_of(path.path(), identity()));
+        store_record(&folder, "old").await;
+        fs::write(path.join("casty.journal"), "").unwrap();
+        fs::write(path.join("unsynced"), "journal of another boot").unwrap();
+
+        folder.note_outdated().unwrap();
+        fs::create_dir(set_aside_path(path, 1)).unwrap();
+        for name in &names[..moved] {
+            fs::rename(path.join(name), set_aside_path(path, 1).join(name)).unwrap();
+        }
+
+        assert_eq!(folder.confirm_damage().unwrap().is_some(), moved < names.len());
+        if moved < names.len() {
+            assert!(matches!(folder.open(), Err(StoreError::Corrupted { .. })));
+            folder.set_aside(OLD).unwrap();
+        }
+        let stores = folder.open().unwrap();
+        assert!(stores.has_lost() && stores.record().unwrap().is_none());
+        stores.close().await;
+        assert_eq!(folder.confirm_damage().unwrap(), None);
+        assert!(names.iter().all(|name| set_aside_path(path, 1).join(name).exists()), "after {moved} steps");
+        assert_eq!(record_in(&set_aside_path(path, 1)), "old");
+    }
+}
+
+#[tokio::test]
+async fn a_second_repair_keeps_the_first_files_and_only_its_own_are_deleted() {
+    let path = tempfile::tempdir().unwrap();
+    let (path, folder) = (path.path(), folder_of(path.path(), identity()));
+    for record in ["first", "second"] {
+        store_record(&folder, record).await;
+        folder.set_aside(OLD).unwrap();
+    }
+    assert_eq!([1, 2].map(|number| record_in(&set_aside_path(path, number))), ["first", "second"]);
+
+    fs::write(path.join("casty.redb.given-up-1"), "of a loss of power").unwrap();
+    assert!(!folder.delete_set_aside(NodeKey(8)).unwrap());
+    assert!(folder.delete_set_aside(OLD).unwrap());
+    assert!(!set_aside_path(path, 1).exists() && !set_aside_path(path, 2).exists());
+    assert!(path.join("casty.redb.given-up-1").exists());
+}
+
+#[test]
+fn the_files_of_a_running_node_are_not_set_aside() {
+    let path = tempfile::tempdir().unwrap();
+    let folder = folder_of(path.path(), identity());
+    let _running = folder.open().unwrap();
+    assert!(matches!(folder.set_aside(OLD), Err(StoreError::Locked { .. })));
+}
+
+#[test]
+fn only_the_node_that_has_written_the_member_reads_it() {
+    let path = tempfile::tempdir().unwrap();
+    let (folder, member) = (folder_of(path.path(), identity()), FolderMember { cluster_id: 255, incarnation: 300 });
+    folder.set_member(member).unwrap();
+    let key = NodeKey::new(&"node-1".into(), 300);
+    assert_eq!(fs::read_to_string(path.path().join("member")).unwrap(), format!("00000000000000ff 300 {key}\n"));
+    assert_eq!(folder.member(), Some(member));
+    assert_eq!(folder_of(path.path(), Identity { node: "node-2".into(), ..identity() }).member(), None);
+}
