@@ -134,13 +134,25 @@ impl Cluster {
         settings: impl Fn(NodeConfig) -> NodeConfig,
     ) {
         for number in numbers {
-            let seed = self.live().next().map_or("127.0.0.1:1".to_owned(), |(_, node)| node.address());
-            let config = config(number + 1, folders.len()).data_dir(folders.path(number));
-            let config = if folders.len() > 1 { config.seeds([seed]) } else { config };
-            let node = node_in_folder(settings(config.net(self.network.of(number)))).await;
-            self.addresses[number] = node.address();
-            self.nodes[number] = Some(node);
+            let started = self.try_restart_with(folders, number, &settings).await;
+            started.unwrap_or_else(|error| unreachable!("the node does not start: {error}"));
         }
+    }
+
+    /// Restarts one node in the same way, and returns why it does not start.
+    pub async fn try_restart_with(
+        &mut self,
+        folders: &Folders,
+        number: usize,
+        settings: impl Fn(NodeConfig) -> NodeConfig,
+    ) -> Result<(), StartError> {
+        let seed = self.live().next().map_or("127.0.0.1:1".to_owned(), |(_, node)| node.address());
+        let config = config(number + 1, folders.len()).data_dir(folders.path(number));
+        let config = if folders.len() > 1 { config.seeds([seed]) } else { config };
+        let node = node_in_folder(settings(config.net(self.network.of(number)))).await?;
+        self.addresses[number] = node.address();
+        self.nodes[number] = Some(node);
+        Ok(())
     }
 
     /// Stops all nodes.
@@ -455,7 +467,7 @@ fn show_log() {
 }
 
 /// Starts a node in a folder that a crashed node may still have locked for a moment.
-async fn node_in_folder(config: NodeConfig) -> Node {
+async fn node_in_folder(config: NodeConfig) -> Result<Node, StartError> {
     show_log();
     let started = Instant::now();
     let mut looks = interval(LOOK_PERIOD);
@@ -463,7 +475,7 @@ async fn node_in_folder(config: NodeConfig) -> Node {
         looks.tick().await;
         match Node::start(config.clone()).await {
             Err(StartError::Store(StoreError::Locked { .. })) if started.elapsed() < DEADLINE => {}
-            result => return result.unwrap_or_else(|error| unreachable!("the node does not start: {error}")),
+            result => return result,
         }
     }
 }

@@ -10,6 +10,7 @@ pub mod cabinet;
 #[cfg(target_os = "linux")]
 pub mod chaos;
 pub mod cluster;
+pub mod damage;
 pub mod desk;
 pub mod fault;
 pub mod fixtures;

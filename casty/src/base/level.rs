@@ -158,6 +158,9 @@ impl Level {
     #[cfg(all(feature = "postgres", feature = "export"))]
     pub(crate) const MIRRORED_TIMES: u16 = 4;
 
+    /// The level from which nodes have marks, and a damaged node may repair itself.
+    pub(crate) const MARKS: u16 = 5;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -68,6 +68,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         compression(keys.compression.map(|compression| compression.0)),
         level_max(keys.level_max),
         level_after(keys.level_after),
+        self_repair(keys.self_repair),
     }
     // No setter can undo these.
     config.bind = keys.bind.map_or(config.bind, String::from);

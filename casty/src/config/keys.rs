@@ -91,6 +91,7 @@ keys! {
     live_entities_max: usize,
     memory_budget: units::Size,
     compression: CompressAbove,
+    self_repair: bool,
     hold_reminders: bool,
     retired_types: Vec<String>,
     drain_timeout: Duration,

@@ -95,6 +95,8 @@ pub(crate) enum ControlMessage {
     Build(AnnouncedBuild),
     /// Tells the leader of a group that the group may have [lost](super::services::losses) committed entries up to this term. Level 5.
     Loss { group: GroupId, term: u64 },
+    /// The highest [mark](super::cluster::marks) that this cluster has had of the receiver. Level 5.
+    KnownMark { cluster_id: u64, mark: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -13,6 +13,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::calls::Calls;
+use super::cluster::meta::disks::PublishedDisks;
 use super::cluster::meta::{Agreed, Topology};
 use super::links::NodeLinks;
 use super::readiness::Readiness;
@@ -40,6 +41,7 @@ pub(crate) struct Core {
     tasks: Tasks,
     readiness: Readiness,
     agreed: Arc<Agreed>,
+    disks: PublishedDisks,
     /// The last announcement of this node's leadership of the meta group.
     meta_leading: Mutex<Option<Leading>>,
     /// The highest level for which a leader has asked this process to prepare.
@@ -69,6 +71,7 @@ impl Core {
             tasks: Tasks::default(),
             readiness: Readiness::default(),
             agreed: Arc::default(),
+            disks: PublishedDisks::default(),
             meta_leading: Mutex::default(),
             expected_level: AtomicU16::default(),
         })
@@ -118,6 +121,11 @@ impl Core {
         &self.stores
     }
 
+    /// Returns whether the disk hangs, is very slow, or has known damage. The replicas on it then do not count as current.
+    pub(super) fn has_bad_disk(&self) -> bool {
+        self.stores.trouble().is_some() || self.stores.damage().is_some()
+    }
+
     /// Returns the free space of the node's disk, if it has one.
     pub(super) fn free_bytes(&self) -> Option<u64> {
         self.stores.vitals()?.space.map(|(used, total)| total - used)
@@ -142,6 +150,11 @@ impl Core {
     /// Returns the sender with which the meta group publishes its decisions on this node.
     pub(super) fn agreed(&self) -> &Arc<Agreed> {
         &self.agreed
+    }
+
+    /// Returns the sender with which the meta group publishes the marks and the repairs of nodes.
+    pub(super) fn disks(&self) -> &PublishedDisks {
+        &self.disks
     }
 
     /// Returns the decisions of the meta group, as far as this node knows.

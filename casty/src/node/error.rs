@@ -66,9 +66,13 @@ pub enum NotReady {
         "a consensus group has stopped on this node: correct the cause, which is in the log, and start the node again"
     )]
     GroupFailed,
-    /// The node can no longer store or read its state, because its disk failed or its file is damaged. The log of the node has
-    /// the cause. The other nodes continue without this node, and have every acknowledged change of replicated state.
-    #[error("the store of this node has failed: correct the cause, which is in the log, and start the node again")]
+    /// The node can no longer store or read its state, because its disk failed, or its data is damaged or an old copy. The log of
+    /// the node has the cause. The other nodes continue without this node, and have every acknowledged change of replicated state.
+    /// With damaged data, the node [repairs itself](super::NodeConfig::self_repair) when it starts again.
+    #[error(
+        "the store of this node has failed, and the log has the cause: start the node again, which repairs damaged data, and \
+         check its disk"
+    )]
     StoreFailed,
     /// The cluster has removed the node, because it was unreachable for too long, or stopped while it was leaving. Other nodes
     /// have taken over its replicas.

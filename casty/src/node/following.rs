@@ -98,7 +98,8 @@ impl Inner {
             self.core.agreed().clone(),
             self.names.assigned().clone(),
         );
-        Box::new(meta.with_archive(self.archiving.published()).with_audit(self.monitoring.audit.published().clone()))
+        let meta = meta.with_archive(self.archiving.published()).with_audit(self.monitoring.audit.published().clone());
+        Box::new(meta.with_disks(self.core.disks().clone()))
     }
 
     /// Opens and closes groups until the node stops.

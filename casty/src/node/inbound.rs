@@ -3,6 +3,8 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 
 use super::NotReady;
 use super::cluster::bootstrap::Charter;
@@ -77,6 +79,11 @@ impl Inbound for Dispatch {
 
     fn last_incarnation(&self, node: &NodeId) -> Option<u64> {
         self.inner()?.core.topology()?.last_incarnation(node)
+    }
+
+    fn answer_starting_node(&self, node: NodeId, question: Bytes) -> BoxFuture<'static, Option<Vec<u8>>> {
+        let self_repair = self.inner().map(|inner| inner.self_repair.clone());
+        async move { self_repair?.answer(&node, &question).await }.boxed()
     }
 
     fn event(&self, event: PeerEvent) {
@@ -192,6 +199,7 @@ impl Inner {
 
     /// Sends a peer everything that it may have missed before the link was up.
     fn greet(self: &Arc<Self>, peer: NodeKey) {
+        self.marks.greet(peer);
         // After a loss of writes, a node without a vote may know of a removal that has never happened.
         if self.core.host().group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.core.me())) {
             self.notify_removed();
@@ -252,6 +260,11 @@ impl Inner {
             ControlMessage::Pong { sent } => self.meters.record_round_trip(from, sent),
             ControlMessage::Build(build) => self.entity_types.steering().hear(from, build),
             ControlMessage::Program(program) => self.hear_of_program(from, program),
+            ControlMessage::KnownMark { cluster_id, mark } => {
+                if self.marks.check(cluster_id, mark).is_err() {
+                    self.end(NotReady::StoreFailed);
+                }
+            }
             ControlMessage::Needs(types) => {
                 for needs in &types {
                     self.entity_types.needs().learn(needs, self.core.env().provided());

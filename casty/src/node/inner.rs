@@ -11,6 +11,7 @@ use super::NotReady;
 use super::cluster::admission::{Admission, Outcome};
 use super::cluster::hand_over::HandOver;
 use super::cluster::leave::Departure;
+use super::cluster::marks::{Marks, OutdatedFolder};
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
@@ -23,6 +24,7 @@ use super::ops::monitor::Monitoring;
 use super::ops::repairs::Repairs;
 use super::ops::repairs::compaction::Compaction;
 use super::ops::repairs::erasure::Erasure;
+use super::ops::repairs::self_repair::SelfRepair;
 use super::ops::restore::archive::Archiving;
 use super::ops::restore::backup::Backups;
 use super::services::clock::ClockExchange;
@@ -36,7 +38,7 @@ use super::services::names::NameService;
 use super::services::polls::Polls;
 use super::services::programs::ProgramExchange;
 use crate::base::{GroupId, NodeKey, line};
-use crate::entity::{Announcement, EntityTypes, Leading};
+use crate::entity::{Announcement, EntityTypes, LAST_SENDS_MAX, Leading};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::raft::Leadership;
@@ -64,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) ready: Arc<ReadyCheck>,
     pub(super) departure: Arc<Departure>,
     pub(super) hand_over: Arc<HandOver>,
+    pub(super) marks: Arc<Marks>,
 
     // Services for programs, clients and operators.
     pub(super) compaction: Arc<Compaction>,
@@ -83,6 +86,7 @@ pub(crate) struct Inner {
     pub(super) gateway: Arc<Gateway>,
     pub(super) monitoring: Arc<Monitoring>,
     pub(super) repairs: Arc<Repairs>,
+    pub(super) self_repair: Arc<SelfRepair>,
     pub(super) handle_parts: Arc<Parts>,
     pub(super) meters: Arc<Meters>,
 }
@@ -162,6 +166,35 @@ impl Inner {
         let error = self.core.stores().failure().await;
         tracing::error!(error = %line(&error), "the store has failed; this node stops its part in the cluster");
         self.end(NotReady::StoreFailed);
+    }
+
+    /// Raises the mark of the node, and stops it if its directory turns out to be an old copy.
+    pub(super) async fn end_if_outdated(self: Arc<Self>) {
+        if let Err(OutdatedFolder) = self.marks.run().await {
+            self.end(NotReady::StoreFailed);
+        }
+    }
+
+    /// Stops a damaged node as soon as it may repair itself, which its next start does.
+    pub(super) async fn end_for_repair(self: Arc<Self>) {
+        self.self_repair.wait_for_permission().await;
+        tracing::error!("the data of this node is damaged; the node stops now, and repairs itself at its next start");
+
+        let began = Instant::now();
+        self.give_up_leaderships().await;
+        let _drained = self.hand_over.drain(began).await;
+        self.core.router().open_sends().earlier_ones_ended(Instant::now() + LAST_SENDS_MAX).await;
+        // A shutdown that has begun meanwhile stops the node in order.
+        if !self.core.readiness().is_stopping() {
+            self.end(NotReady::StoreFailed);
+        }
+    }
+
+    /// Moves the groups that this node leads to other nodes, and takes no others.
+    pub(super) async fn give_up_leaderships(&self) {
+        self.core.readiness().begin_to_hand_over();
+        self.announce(None);
+        self.hand_over.hand_over_all(&self.core.host().groups()).await;
     }
 
     /// Records that the incarnation has ended, if the cluster no longer counts on it. The next start then begins a new one.

@@ -14,6 +14,7 @@ mod inbound;
 mod inner;
 mod links;
 mod membership;
+mod opening;
 mod operations;
 pub(super) mod ops;
 mod peers;

@@ -32,9 +32,7 @@ impl Node {
             }
             // If all nodes stop together, there may be no majority for a later point.
             self.inner.archiving.before_stop().await;
-            self.inner.core.readiness().begin_to_hand_over();
-            self.inner.announce(None);
-            self.inner.hand_over.hand_over_all(&self.inner.core.host().groups()).await;
+            self.inner.give_up_leaderships().await;
         }
         .boxed()
     }

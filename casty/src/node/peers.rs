@@ -64,6 +64,10 @@ pub(crate) enum Capability {
     CallerNames,
     /// The news that a group may have lost committed entries.
     Losses,
+    /// The mark that the cluster has had of a node.
+    Marks,
+    /// The question of a monitor whose answer has tagged sections.
+    Sections,
 }
 
 impl Capability {
@@ -77,7 +81,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            Losses => 5,
+            Losses | Marks | Sections => 5,
         }
     }
 }

@@ -15,6 +15,8 @@ pub(crate) struct Readiness {
     program_is_unready: AtomicBool,
     /// Set while the node takes over the events and charts of the others.
     awaits_past: AtomicBool,
+    /// Set until the meta group has had its chance to record the mark of this start.
+    awaits_mark: AtomicBool,
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
@@ -48,6 +50,14 @@ impl Readiness {
 
     pub(crate) fn set_awaits_past(&self, awaits: bool) {
         self.awaits_past.store(awaits, Ordering::Release);
+    }
+
+    pub(crate) fn awaits_mark(&self) -> bool {
+        self.awaits_mark.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_awaits_mark(&self, awaits: bool) {
+        self.awaits_mark.store(awaits, Ordering::Release);
     }
 
     /// Returns whether the node has asked to leave the cluster.

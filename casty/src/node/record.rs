@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::bootstrap::Charter;
-use crate::codec::{decode, encode};
+use crate::codec::{decode, decode_prefix, encode};
 use crate::storage::{Stores, durably};
 
 /// How many numbers each run of an incarnation can use for its asks, streams, proposals and actors. At a million a second, they
@@ -26,9 +26,23 @@ struct Record {
     /// The node belonged to a cluster, and its disk has lost everything. Until it belongs to a cluster again, it may join one
     /// but not found one, because the other nodes may wait for the state that it had.
     lost_storage: bool,
+    /// See [`marks`](super::cluster::marks). It follows the other fields, and only above zero. Level 5.
+    #[serde(skip)]
+    mark: u64,
 }
 
 impl Record {
+    fn decode(bytes: &[u8]) -> io::Result<Self> {
+        let (record, used) = decode_prefix(bytes).map_err(io::Error::other)?;
+        let mark = if used == bytes.len() { 0 } else { decode(&bytes[used..]).map_err(io::Error::other)? };
+        Ok(Self { mark, ..record })
+    }
+
+    fn encode(&self) -> io::Result<Bytes> {
+        let encoded = if self.mark == 0 { encode(self) } else { encode(&(self, self.mark)) };
+        Ok(encoded.map_err(io::Error::other)?.into())
+    }
+
     /// Returns whether the cluster of this record had other nodes.
     fn had_peers(&self) -> bool {
         match &self.part {
@@ -78,7 +92,7 @@ impl NodeRecord {
     /// it cannot know whether the cluster exists, and looks for one. A founder keeps its incarnation for that, because another
     /// founder may have voted and count on it. Any other node clears its store and starts a new incarnation.
     pub(crate) async fn load(stores: Arc<dyn Stores>, incarnation: u64) -> io::Result<Self> {
-        let stored = stores.record()?.map(|bytes| decode::<Record>(&bytes)).transpose().map_err(io::Error::other)?;
+        let stored = stores.record()?.map(|bytes| Record::decode(&bytes)).transpose()?;
         let continues = matches!(stored, Some(Record { part: Part::Member(_), .. })) && is_touched(&*stores)?;
         let record = match stored {
             Some(stored) if continues || stored.has_founded_with_peers() => {
@@ -93,17 +107,17 @@ impl NodeRecord {
                 let part = if stored.as_ref().is_some_and(Record::had_peers) { Part::Ended } else { Part::None };
                 // The clock may have been set back.
                 let later = stored.map_or(0, |stored| stored.incarnation + 1);
-                Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage }
+                Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage, mark: 0 }
             }
         };
-        let node = Self { stores, record: Mutex::new(record.clone()), continues };
-        node.save(record).await?;
+        let node = Self { stores, record: Mutex::new(record), continues };
+        node.change(|_| {}).await?;
         Ok(node)
     }
 
     /// Reads the incarnation and the cluster from a stored record. `None` if the node belongs to no cluster.
     pub(crate) fn parse(record: &[u8]) -> io::Result<Option<(u64, Charter)>> {
-        let Record { incarnation, part, .. } = decode(record).map_err(io::Error::other)?;
+        let Record { incarnation, part, .. } = Record::decode(record)?;
         Ok(match part {
             Part::Member(Membership { charter, .. }) => Some((incarnation, charter)),
             Part::None | Part::Ended => None,
@@ -113,8 +127,7 @@ impl NodeRecord {
     /// Encodes the record of an incarnation that is a member of a cluster that exists.
     pub(crate) fn of_member(incarnation: u64, charter: Charter) -> io::Result<Bytes> {
         let part = Part::Member(Membership { charter, founding: false });
-        let record = Record { incarnation, restarts: 0, part, lost_storage: false };
-        Ok(encode(&record).map_err(io::Error::other)?.into())
+        Record { incarnation, restarts: 0, part, lost_storage: false, mark: 0 }.encode()
     }
 
     /// Returns whether the store keeps the record, and with it the node's state, when the process ends.
@@ -166,26 +179,32 @@ impl NodeRecord {
         if self.membership().is_some_and(|earlier| earlier.charter != membership.charter) {
             durably(|done| self.stores.clear(done)).await?;
         }
-        self.set(Part::Member(membership.clone())).await
+        self.change(|record| record.part = Part::Member(membership.clone())).await
     }
 
     /// Records that the cluster no longer counts on this incarnation. The next start begins a new one.
     pub(crate) async fn end(&self) -> io::Result<()> {
-        self.set(Part::Ended).await
+        self.change(|record| record.part = Part::Ended).await
     }
 
-    async fn set(&self, part: Part) -> io::Result<()> {
-        let record = {
+    /// Returns the mark of the node. It may not be durable yet.
+    pub(crate) fn mark(&self) -> u64 {
+        self.record.lock().mark
+    }
+
+    /// Raises the mark, and waits until that is durable.
+    pub(crate) async fn raise_mark(&self) -> io::Result<()> {
+        self.change(|record| record.mark += 1).await
+    }
+
+    async fn change(&self, change: impl FnOnce(&mut Record)) -> io::Result<()> {
+        // The write is queued under the lock, so that an earlier record never overwrites a later one.
+        let save = |done| {
             let mut record = self.record.lock();
-            record.part = part;
-            record.clone()
+            change(&mut record);
+            self.stores.save_record(record.encode()?, done)
         };
-        self.save(record).await
-    }
-
-    async fn save(&self, record: Record) -> io::Result<()> {
-        let bytes = encode(&record).map_err(io::Error::other)?;
-        durably(|done| self.stores.save_record(bytes.into(), done)).await
+        durably(save).await
     }
 }
 
@@ -279,6 +298,24 @@ mod tests {
         assert_eq!(node.stores.groups().unwrap(), [GroupId(1)]);
         node.join(&with(7)).await.unwrap();
         assert_eq!((node.stores.groups().unwrap(), node.outlives_process()), (vec![], true));
+    }
+
+    #[tokio::test]
+    async fn the_mark_follows_the_released_fields_and_ends_with_its_incarnation() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+        node.join(&membership()).await.unwrap();
+        append(&*node.stores, 2).await;
+        let released = node.stores.record().unwrap().unwrap();
+        node.raise_mark().await.unwrap();
+        assert_eq!(node.stores.record().unwrap().unwrap(), [&released[..], &[1]].concat());
+        drop(node);
+
+        let node = NodeRecord::load(stores(&folder), 9).await.unwrap();
+        assert_eq!((node.incarnation(), node.mark()), (5, 1));
+        node.end().await.unwrap();
+        drop(node);
+        assert_eq!(NodeRecord::load(stores(&folder), 9).await.unwrap().mark(), 0);
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ use super::cluster::admission::Admission;
 use super::cluster::bootstrap::{Bootstrap, Terms};
 use super::cluster::hand_over::HandOver;
 use super::cluster::leave::Departure;
+use super::cluster::marks::Marks;
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
@@ -24,6 +25,7 @@ use super::core::Core;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
+use super::opening::{FoundStore, find_store, folder_of};
 use super::ops::handle::Parts;
 use super::ops::meters::Meters;
 use super::ops::mirror::Mirroring;
@@ -32,9 +34,9 @@ use super::ops::monitor::own::DataCopies;
 use super::ops::repairs::Repairs;
 use super::ops::repairs::compaction::Compaction;
 use super::ops::repairs::erasure::Erasure;
+use super::ops::repairs::self_repair::SelfRepair;
 use super::ops::restore::archive::Archiving;
 use super::ops::restore::backup::Backups;
-use super::ops::restore::offline::archive::Scratch;
 use super::record::NodeRecord;
 use super::services::builds;
 use super::services::clock::ClockExchange;
@@ -59,7 +61,7 @@ use crate::entity::{
 use crate::net::{Cluster, Listening, Role, Settings, Tls};
 use crate::raft::{Host, RaftSettings};
 use crate::remote::Hub;
-use crate::storage::{DiskSettings, DiskStores, EntityStoreError, Identity, Stores};
+use crate::storage::{EntityStoreError, Stores};
 
 /// Leaves 25 bits of a random number: an incarnation is at most 34 seconds ahead of the last one.
 const NEXT_INCARNATION_SHIFT: u32 = 39;
@@ -88,7 +90,7 @@ impl Node {
                 config.build = spawn_blocking(builds::default_label).await.unwrap_or_default();
             }
             claim_entity_stores(&config).await?;
-            let stores = open_stores(&config).await?;
+            let found = find_store(&config).await?;
             let seed = config.seed.unwrap_or_else(|| rand::RngExt::random(&mut StdRng::from_rng(&mut rand::rng())));
             let role = if config.observer { Role::Observer } else { Role::Replica };
             let settings = Settings {
@@ -111,6 +113,10 @@ impl Node {
             };
             let mut listening = Listening::begin(settings, config.net.clone()).await?;
             let last = listening.last_incarnation().await?;
+            let stores = match found {
+                FoundStore::Open(stores) => stores,
+                FoundStore::Damaged(damaged) => damaged.repair(&config, &mut listening).await?,
+            };
             let next = next_incarnation(config.incarnation.unwrap_or_else(incarnation), last, seed);
             let record = NodeRecord::load(stores.clone(), next).await;
             let record = record.map_err(StartError::Record)?;
@@ -150,7 +156,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     if inner.admission.record.has_lost_storage() {
         tracing::warn!(
             node = %label(inner.core.id()),
-            "the machine stopped before this node's data was synced, so the data cannot be used; the node waits until a \
+            "this node has set its data aside, because it was damaged or not synced; the node waits until a \
              cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
              cluster again from what is left"
         );
@@ -175,6 +181,8 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.clock.clone().run());
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
     inner.core.tasks().spawn(inner.clone().end_on_store_failure());
+    inner.core.tasks().spawn(inner.clone().end_if_outdated());
+    inner.core.tasks().spawn(inner.clone().end_for_repair());
     inner.core.tasks().spawn(inner.declarations.clone().run());
     inner.core.tasks().spawn(inner.ready.clone().tell_expectations());
     inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
@@ -258,6 +266,16 @@ fn assemble(
         monitoring: monitoring.clone(),
         repairs: repairs.clone(),
     });
+    let folder = folder_of(config);
+    let marks = Marks::new(core.clone(), admission.clone(), proposals.clone(), folder.clone());
+    let self_repair = SelfRepair::new(
+        core.clone(),
+        proposals.clone(),
+        ready.clone(),
+        monitoring.clone(),
+        folder,
+        config.repairs_itself,
+    );
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
         Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);
@@ -293,6 +311,8 @@ fn assemble(
         meters,
         departure,
         hand_over,
+        marks,
+        self_repair,
     })
 }
 
@@ -356,25 +376,6 @@ async fn claim_entity_stores(config: &NodeConfig) -> Result<(), StartError> {
         claimed.map_err(|source| StartError::EntityStore { name: name.to_string(), source })?;
     }
     Ok(())
-}
-
-/// Opens the stores of the node: on disk with a `data_dir`, otherwise those of the configuration.
-async fn open_stores(config: &NodeConfig) -> Result<Arc<dyn Stores>, StartError> {
-    let (Some(folder), Some(node)) = (config.data_dir.clone(), config.node_id.clone()) else {
-        return Ok(config.stores.clone());
-    };
-    let identity = Identity { node, cluster: config.name.clone() };
-    let budget = config.memory_budget;
-    let cache_bytes = usize::try_from(budget.cache).unwrap_or(usize::MAX);
-    let settings = DiskSettings { cache_bytes, fsync: config.effective_replication().fsync };
-    let newest = config.levels.newest;
-    let open = move || {
-        Scratch::check_restored(&folder)?;
-        DiskStores::open_at(folder, &identity, &settings, budget, newest)
-    };
-    let opened = spawn_blocking(open).await;
-    let stores = opened.map_err(|ended| StartError::Record(ended.into()))??;
-    Ok(Arc::new(stores))
 }
 
 /// Returns an incarnation number from the system clock, in microseconds. It is higher than that of every earlier start, unless

@@ -48,6 +48,7 @@ window = 64
 live_entities_max = 1_000
 memory_budget = "64MiB"
 compression = "4KiB"
+self_repair = false
 hold_reminders = true
 retired_types = ["coupon"]
 join_only = true
@@ -134,6 +135,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .live_entities_max(1_000)
         .memory_budget(64 << 20)
         .compression(Compression::lz4_above(4_096))
+        .self_repair(false)
         .hold_reminders()
         .retired_types(["coupon"])
         .join_only()

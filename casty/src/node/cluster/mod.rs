@@ -4,6 +4,7 @@ pub(super) mod admission;
 pub(super) mod bootstrap;
 pub(super) mod hand_over;
 pub(super) mod leave;
+pub(super) mod marks;
 pub(crate) mod meta;
 pub(super) mod placement;
 pub(super) mod proposals;

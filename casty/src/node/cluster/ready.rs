@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::admission::Admission;
+use super::marks::has_marks;
 use super::placement::groups_that_grow;
 use crate::base::{CollectTree, GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
@@ -143,6 +144,9 @@ impl ReadyCheck {
         // A follower knows only of those commits that have reached it.
         if !self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_caught_up()) {
             return Some("this node to apply the decisions of the cluster".to_owned());
+        }
+        if self.core.readiness().awaits_mark() && has_marks(&topology) {
+            return Some("the cluster to record this start".to_owned());
         }
         if self.core.readiness().awaits_past() {
             return Some("the events and charts of the other nodes".to_owned());

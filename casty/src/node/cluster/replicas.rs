@@ -107,10 +107,10 @@ impl Replicas {
         self.placing.lock().await
     }
 
-    /// Returns whether other nodes should lead, because the disk is full or has trouble, because handlers hold all
-    /// threads, or because the links are too slow.
+    /// Returns whether other nodes should lead, because the disk is full, damaged or has trouble, because handlers hold
+    /// all threads, or because the links are too slow.
     pub(crate) fn cannot_serve(&self) -> bool {
-        self.cannot_drain() || self.core.stores().trouble().is_some() || self.is_too_far()
+        self.cannot_drain() || self.core.has_bad_disk() || self.is_too_far()
     }
 
     /// Returns whether slow links separate this node from the majority of a group in which it votes.

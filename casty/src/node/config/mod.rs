@@ -29,7 +29,7 @@ use crate::net::wire::{AVOID_LEADING_KEY, ZONE_KEY};
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
 use crate::storage::archive::Archive;
-use crate::storage::{EntityStore, MemoryBudget, MemoryStores, Stores};
+use crate::storage::{DataFolder, EntityStore, MemoryBudget, MemoryStores, Stores};
 
 /// The name of a cluster that has no other.
 pub(super) const DEFAULT_NAME: &str = "casty";
@@ -89,6 +89,9 @@ pub struct NodeConfig {
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
     pub(crate) data_dir: Option<PathBuf>,
+    /// In simulations: the directory that stands for a `data_dir`.
+    pub(crate) simulated_folder: Option<DataFolder>,
+    pub(super) repairs_itself: bool,
     pub(crate) archive: Option<Archive>,
     pub(super) stores: Arc<dyn Stores>,
     pub(super) entity_stores: Vec<ExternalStore>,
@@ -157,6 +160,8 @@ impl NodeConfig {
             incarnation: None,
             net: Arc::new(TcpNet),
             data_dir: None,
+            simulated_folder: None,
+            repairs_itself: true,
             archive: None,
             stores: Arc::new(MemoryStores),
             entity_stores: Vec::new(),
@@ -446,6 +451,16 @@ impl NodeConfig {
         self
     }
 
+    /// Sets whether this node repairs itself when its `data_dir` is damaged, or is an old copy. Default: `true`.
+    ///
+    /// If the other nodes can do without it, the node [ends](super::Node::ended). Its next start sets the files aside, and
+    /// copies the data from the others. With `false`, a damaged node serves as far as it can until you replace it. In both cases,
+    /// no damaged value is ever used.
+    pub fn self_repair(mut self, is_on: bool) -> Self {
+        self.repairs_itself = is_on;
+        self
+    }
+
     /// Lets no [reminder](crate::Ctx::remind) fire in the groups that this node leads. They stay stored. Set it on all nodes of a copy that
     /// was restored from a backup, so that the copy does not repeat the calls of the original to other systems. It also holds their
     /// [mirrors](crate::mirror).
@@ -623,6 +638,7 @@ impl fmt::Debug for NodeConfig {
             .field("compression", &self.compression)
             .field("drain_timeout", &self.drain_timeout)
             .field("audit_keep", &self.audit_keep)
+            .field("self_repair", &self.repairs_itself)
             .field("hold_reminders", &self.holds_reminders)
             .field("retired_types", &self.retired_types)
             .field("build", &self.build)

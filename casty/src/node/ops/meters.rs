@@ -35,6 +35,8 @@ const HELD: &str = "casty_reminders_held";
 const PAUSES: &str = "casty_pauses";
 const MACHINES: &str = "casty_machines_not_started";
 const OTHER_CLUSTER: &str = "casty_other_cluster_met";
+const DAMAGED: &str = "casty_damaged_nodes";
+const REPAIRED: &str = "casty_self_repair_timestamp_seconds";
 const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
 
 /// How often the metrics are updated.
@@ -57,6 +59,8 @@ struct Gauges {
     pauses: Gauge,
     machines: Gauge,
     other_cluster: Gauge,
+    damaged: Gauge,
+    repaired: Gauge,
 }
 
 impl Gauges {
@@ -84,6 +88,8 @@ impl Gauges {
             pauses: gauge(PAUSES, &[]),
             machines: gauge(MACHINES, &[]),
             other_cluster: gauge(OTHER_CLUSTER, &[]),
+            damaged: gauge(DAMAGED, &[]),
+            repaired: gauge(REPAIRED, &[]),
         }
     }
 }
@@ -111,6 +117,7 @@ impl Meters {
             self.measure_once(&gauges);
             self.ping();
             self.measure_concerns(&gauges);
+            self.measure_damage(&gauges);
             self.monitoring.own.measure_faults();
             self.monitoring.watches.history.record();
             self.monitoring.sampler.record_period();
@@ -124,8 +131,8 @@ impl Meters {
         for (gauge, nodes) in gauges.nodes.iter().zip(states) {
             gauge.set(nodes as f64);
         }
-        let has_disk_trouble = self.core.stores().trouble().is_some();
-        let reaches = |node| self.core.reaches(node) && !(node == self.core.me() && has_disk_trouble);
+        let has_bad_disk = self.core.has_bad_disk();
+        let reaches = |node| self.core.reaches(node) && !(node == self.core.me() && has_bad_disk);
         let roster = |group| {
             self.core
                 .host()
@@ -206,6 +213,15 @@ impl Meters {
         gauges.machines.set(machines.saturating_sub(concerns.machines.len()) as f64);
     }
 
+    fn measure_damage(&self, gauges: &Gauges) {
+        gauges.damaged.set(self.monitoring.own.sections().damage.len() as f64);
+
+        let disks = self.core.disks().borrow().clone();
+        let own =
+            disks.repairs().iter().filter(|repair| repair.id == *self.core.id() && repair.replaced != self.core.me());
+        gauges.repaired.set(own.map(|repair| repair.time_ms / 1_000).max().unwrap_or(0) as f64);
+    }
+
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
     pub(crate) fn record_round_trip(&self, peer: NodeKey, sent: u64) {
         let Some(cluster) = self.core.links().cluster() else { return };
@@ -271,6 +287,8 @@ fn describe() {
     describe_gauge(PAUSES, "Entity types and flows whose background work an operator has paused.");
     describe_gauge(MACHINES, "State machines of the cluster that the program of this node has not started.");
     describe_gauge(OTHER_CLUSTER, "Whether this node meets another cluster of the same name: 1 or 0.");
+    describe_gauge(DAMAGED, "Nodes with damaged data that this node knows: itself, and those that cannot start.");
+    describe_gauge(REPAIRED, "When this node last replaced its damaged data, or 0.");
     describe_gauge(CLIENTS, "Clients that are connected to this node.");
 }
 

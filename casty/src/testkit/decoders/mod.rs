@@ -26,7 +26,7 @@ pub use consensus::{consensus, log_entry, rows, snapshot};
 #[cfg(feature = "export")]
 pub use import::{import, import_sample};
 pub use links::{compressed, frame, gossip, handshake};
-pub use nodes::{announcement, control, guard, machine, query, scan, scanned, to_region, to_router};
+pub use nodes::{announcement, control, guard, machine, query, repair, scan, scanned, to_region, to_router};
 pub use remote::{actor_word, answer, call, published};
 pub use schemas::schema;
 pub use sort_keys::sort_key;
@@ -56,6 +56,7 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "to_router", run: to_router, samples: nodes::messages },
     Decoder { name: "control", run: control, samples: nodes::controls },
     Decoder { name: "query", run: query, samples: nodes::operators_queries },
+    Decoder { name: "repair", run: repair, samples: nodes::repair_messages },
     Decoder { name: "announcement", run: announcement, samples: nodes::announcements },
     Decoder { name: "backup", run: backup, samples: backups::messages },
     Decoder { name: "machine", run: machine, samples: nodes::machine_messages },

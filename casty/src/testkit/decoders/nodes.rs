@@ -32,9 +32,11 @@ use crate::ledger::{
 };
 use crate::net::{Member, Role};
 use crate::node::cluster::meta::archive::{Change, Progress, Verified};
+use crate::node::cluster::meta::disks::DiskChange;
 use crate::node::ops::mirror::orders as mirror;
 use crate::node::ops::mirror::status::Obstacle;
 use crate::node::ops::monitor;
+use crate::node::ops::repairs::self_repair::{RepairAnswer, RepairMessage, RepairRequest};
 use crate::node::ops::restore::archive::orders::Order;
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
@@ -143,7 +145,28 @@ pub fn control(bytes: &[u8]) -> bool {
 
 /// Decodes the question of an operator to a node, or its answer.
 pub fn query(bytes: &[u8]) -> bool {
-    check_body(bytes, |bytes| decode_control::<monitor::protocol::Query>(bytes).ok(), encoded)
+    use monitor::protocol::{Answer, Query, sections::Sections};
+
+    let decode = |bytes: &[u8]| decode_control::<Query>(bytes).ok();
+    if let Some(Query::Answer { answer: Answer::Sections(.., tagged), .. }) = decode(bytes) {
+        let sections = Sections::from_tagged(&tagged);
+        assert_eq!(Sections::from_tagged(&sections.to_tagged()), sections);
+    }
+    check_body(bytes, decode, encoded)
+}
+
+/// Decodes the question of a damaged node at its start, or the answer of a member.
+pub fn repair(bytes: &[u8]) -> bool {
+    check_body(bytes, |bytes| decode_control::<RepairMessage>(bytes).ok(), encoded)
+}
+
+pub(super) fn repair_messages() -> Vec<Vec<u8>> {
+    let messages = [
+        RepairMessage::Request(RepairRequest { incarnation: 300, why: "a".to_owned(), obstacle: Some("b".to_owned()) }),
+        RepairMessage::Answer(RepairAnswer::Permitted { replaced: NodeKey(300) }),
+        RepairMessage::Answer(RepairAnswer::Refused { reason: "why".to_owned() }),
+    ];
+    messages.iter().map(encoded).collect()
 }
 
 pub(super) fn operators_queries() -> Vec<Vec<u8>> {
@@ -527,6 +550,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::Archive(Change::Verified(Verified { time_ms: 300, failure: Some("why".to_owned()) })),
         Command::Archive(Change::Retired),
         Command::Control(Controls::sample().into()),
+        Command::Disk(DiskChange::Mark { node, mark: 300 }),
+        Command::Disk(DiskChange::Repair { id: "d".into(), replaced: node, time_ms: 300 }),
         Command::DeclareBackTo { declaration: declaration(), schemas: schemas(), version: 2, back_to: 1 },
         Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
@@ -580,6 +605,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Poll { id: 4, poll: Poll::HighestTerm },
         ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
+        ControlMessage::KnownMark { cluster_id: 7, mark: 300 },
     ];
     let erasures = crate::node::ops::repairs::erasure::samples();
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).chain(&erasures).map(encoded).collect()

@@ -1,7 +1,7 @@
 //! The storage of a simulated node, which can be slow.
 //!
 //! Without disks, a node keeps its logs in memory and loses them in a crash, like a node without a `data_dir`. With disks, a
-//! node has the same store as in production, on a [simulated disk](SimulatedDisk).
+//! node has the same store as in production, on a [simulated disk](crate::storage::SimulatedDisk).
 
 use std::io;
 use std::ops::Range;
@@ -12,9 +12,10 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::base::{GroupId, StableMap};
+use crate::node::NodeConfig;
 use crate::storage::{
-    DiskStores, Flushed, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, MemoryState, SimulatedDisk, StateStore,
-    Stores, Vote,
+    Flushed, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, MemoryState, SimulatedFolder, StateStore, Stores,
+    Vote,
 };
 
 /// The storage of one process.
@@ -23,14 +24,18 @@ pub(super) enum Disk {
     /// Logs in memory, which are lost with the process.
     Memory(Arc<SimDisk>),
     /// The store of production on a disk that outlives the process.
-    Durable(Arc<DiskStores>, SimulatedDisk),
+    Durable(Arc<SimulatedFolder>),
 }
 
 impl Disk {
-    pub(super) fn stores(&self) -> Arc<dyn Stores> {
+    /// Lets a node keep its state on this disk.
+    pub(super) fn attach(&self, mut config: NodeConfig) -> NodeConfig {
         match self {
-            Self::Memory(disk) => disk.clone(),
-            Self::Durable(stores, _) => stores.clone(),
+            Self::Memory(disk) => config.stores(disk.clone()),
+            Self::Durable(folder) => {
+                config.simulated_folder = Some(folder.data_folder());
+                config
+            }
         }
     }
 
@@ -38,27 +43,27 @@ impl Disk {
     pub(super) fn set_delay(&self, delay: Duration) {
         match self {
             Self::Memory(disk) => disk.set_delay(delay),
-            Self::Durable(_, disk) => disk.set_delay(delay),
+            Self::Durable(folder) => folder.disk().set_delay(delay),
         }
     }
 
     /// Makes all further writes and syncs fail. Has no effect on logs in memory.
     pub(super) fn fail(&self) {
-        if let Self::Durable(_, disk) = self {
-            disk.fail();
+        if let Self::Durable(folder) = self {
+            folder.disk().fail();
         }
     }
 
     /// Whether the disk has failed.
     pub(super) fn has_failed(&self) -> bool {
-        matches!(self, Self::Durable(_, disk) if disk.has_failed())
+        matches!(self, Self::Durable(folder) if folder.disk().has_failed())
     }
 
     /// Returns the log of a group, if the process has opened it.
     pub(super) fn log_of(&self, group: GroupId) -> Option<Arc<dyn LogStore>> {
         match self {
             Self::Memory(disk) => disk.log_of(group).map(|log| log as Arc<dyn LogStore>),
-            Self::Durable(stores, _) => stores.log(group).ok(),
+            Self::Durable(folder) => folder.stores()?.log(group).ok(),
         }
     }
 }

@@ -18,7 +18,7 @@ use crate::actor::Provided;
 use crate::base::{GroupId, Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
 use crate::node::{Node, NodeConfig};
-use crate::storage::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
+use crate::storage::{Identity, SimulatedDisk, SimulatedFolder, StoreError, Stores};
 use crate::testkit::Program;
 
 /// The cluster name in the stores.
@@ -322,11 +322,8 @@ impl Host {
     fn start(&self, runtime: Runtime, config: NodeConfig, disk: Disk) -> Incarnation {
         self.setup.network.power_on(self.number);
         let net = Arc::new(HostNet::new(self.setup.network.clone(), self.number));
-        let config = config
-            .listen(HostNet::address(self.number))
-            .rng_seed(self.process_seed())
-            .net(net.clone())
-            .stores(disk.stores());
+        let config = config.listen(HostNet::address(self.number)).rng_seed(self.process_seed()).net(net.clone());
+        let config = disk.attach(config);
         let process = Arc::new(Process::new(self.setup.client.clone().net(net), self.setup.setups));
         runtime.spawn(process.clone().run(config));
         let until = runtime.block_on(async { Instant::now() });
@@ -366,7 +363,7 @@ impl Host {
         }
         let _inside = runtime.enter();
         let identity = Identity { node: name.into(), cluster: CLUSTER.to_owned() };
-        Ok(Disk::Durable(Arc::new(self.disk.open(&identity)?), self.disk.clone()))
+        SimulatedFolder::open(self.disk.clone(), &identity).map(Disk::Durable)
     }
 
     /// Kills the node. If `power` is set, the machine loses power, and the node's peers do not see their connections close.
@@ -378,8 +375,9 @@ impl Host {
             false => self.setup.network.end_process(self.number),
         }
         let Some(incarnation) = self.incarnation.take() else { return false };
-        if let Disk::Durable(stores, disk) = &incarnation.disk {
-            self.ended_behind = lacks_entries(stores).unwrap_or(self.ended_behind);
+        if let Disk::Durable(folder) = &incarnation.disk {
+            let disk = folder.disk();
+            self.ended_behind = lacks_entries(folder).unwrap_or(self.ended_behind);
             let seed = stable_hash_parts(&[&self.setup.seed.to_le_bytes(), &self.incarnations.to_le_bytes()]);
             // The old process keeps the old disk. It cannot write to the new one while it stops.
             let cut = (power || disk.has_failed()) && (loses || !disk.is_lazy());
@@ -439,7 +437,7 @@ impl Host {
         match self.incarnation.as_ref().map(|incarnation| &incarnation.disk) {
             None => !self.disk.may_lack_writes() && !self.ended_behind,
             Some(Disk::Memory(_)) => true,
-            Some(Disk::Durable(stores, _)) => lacks_entries(stores).is_ok_and(|lacks| !lacks),
+            Some(Disk::Durable(folder)) => lacks_entries(folder).is_ok_and(|lacks| !lacks),
         }
     }
 
@@ -599,7 +597,8 @@ impl Incarnation {
 }
 
 /// Returns whether a log is shorter than an earlier one of its node.
-fn lacks_entries(stores: &DiskStores) -> std::io::Result<bool> {
+fn lacks_entries(folder: &SimulatedFolder) -> std::io::Result<bool> {
+    let stores = folder.stores().ok_or(std::io::ErrorKind::NotFound)?;
     let mut logs = stores.groups()?.into_iter().map(|group| stores.log(group));
     logs.try_fold(false, |lacks, log| log.and_then(|log| Ok(lacks || log.bounds()?.last < log.forgotten()?)))
 }

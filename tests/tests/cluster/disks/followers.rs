@@ -6,11 +6,11 @@ use casty::cluster::Durability;
 use casty::data::{Cursor, Follow, Followed, Map, Page};
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, ready};
+use casty_tests::damage::copy_folder;
 use casty_tests::fixtures::{text, unpack};
 use tokio::time::timeout;
 
 use super::ahead::{as_after_a_blackout, journaled};
-use super::reverts::copy_files;
 
 #[persistent(maps(lines))]
 struct Room {
@@ -193,7 +193,7 @@ async fn a_replica_that_finds_its_committed_lines_replaced_resets_followers() {
 
     // Only nodes 0 and 2 get these lines. Then nodes 1 and 0 elect a leader, after node 0 has lost them.
     let mut earlier = Folders::new(1);
-    copy_files(folders.path(0), earlier.path(0));
+    copy_folder(folders.path(0), earlier.path(0));
     cluster.crash(1);
     say(&all[2], 5..10).await;
     let mut reader = Reader::default();

@@ -22,5 +22,6 @@ pub(crate) mod recovery;
 mod remains;
 pub(crate) mod restarts;
 mod reverts;
+mod self_repair;
 mod terms;
 mod unsynced;

@@ -1,25 +1,16 @@
 //! A node whose folder goes back to an earlier copy. It has the incarnation and the count of restarts of an earlier process.
 
-use std::fs;
-use std::path::Path;
-
 use casty::AskError;
 use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, Folders, ready};
+use casty_tests::damage::copy_folder;
 use futures_util::future::try_join_all;
 
 use super::restarts::Tally;
 use crate::support::accounts;
 
 const REVERTED: usize = 2;
-
-pub(super) fn copy_files(from: &Path, to: &Path) {
-    for file in fs::read_dir(from).unwrap() {
-        let file = file.unwrap();
-        fs::copy(file.path(), to.join(file.file_name())).unwrap();
-    }
-}
 
 /// A cluster with an earlier copy of one node's folder.
 struct CopiedCluster {
@@ -41,7 +32,7 @@ impl CopiedCluster {
         cluster.take(REVERTED).shutdown().await;
 
         let copy = Folders::new(1);
-        copy_files(folders.path(REVERTED), copy.path(0));
+        copy_folder(folders.path(REVERTED), copy.path(0));
         let mut copied = Self { cluster, folders, copy };
         copied.restart().await;
         copied

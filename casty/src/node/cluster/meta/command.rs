@@ -66,11 +66,13 @@ pub(crate) enum Command {
     Control(Arc<Controls>),
     /// Changes the audit record. Level 3.
     Audit(super::audit::Change),
+    /// Records the mark of a node, or permits its repair. Level 5.
+    Disk(super::disks::DiskChange),
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 24;
+    const KINDS: u8 = 25;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {

@@ -3,6 +3,7 @@
 pub(crate) mod archive;
 pub(crate) mod audit;
 mod command;
+pub(crate) mod disks;
 mod machines;
 mod names;
 mod topology;
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 
 use self::archive::{Archived, Published};
 pub(crate) use self::command::{Command, Verdict};
+use self::disks::{KnownDisks, PublishedDisks};
 pub(crate) use self::machines::MACHINES_MAX;
 pub(crate) use self::names::Names;
 pub(crate) use self::topology::{Stay, Topology};
@@ -50,6 +52,8 @@ pub(crate) struct Meta {
     controls: Arc<Controls>,
     audit: Arc<audit::Record>,
     published_audit: audit::Published,
+    disks: Arc<KnownDisks>,
+    published_disks: PublishedDisks,
 }
 
 /// The `back_to` of the versions that have one, by the tag of their entity type.
@@ -80,6 +84,8 @@ impl Meta {
             controls: Arc::default(),
             audit: Arc::default(),
             published_audit: audit::Published::default(),
+            disks: Arc::default(),
+            published_disks: PublishedDisks::default(),
         };
         // A group that starts over keeps its decisions until a snapshot replaces them.
         if meta.agreed.borrow().is_none() {
@@ -101,6 +107,11 @@ impl Meta {
     /// Passes the audit record to `published`.
     pub(crate) fn with_audit(self, published: audit::Published) -> Self {
         Self { published_audit: published, ..self }
+    }
+
+    /// Passes the marks and the repairs of nodes to `published`.
+    pub(crate) fn with_disks(self, published: PublishedDisks) -> Self {
+        Self { published_disks: published, ..self }
     }
 
     /// Returns every entity type.
@@ -149,6 +160,7 @@ impl Meta {
             Command::Archive(change) => self.change_archive(change),
             Command::Control(controls) => self.control(controls),
             Command::Audit(change) => self.change_audit(change),
+            Command::Disk(change) => self.change_disks(|disks, topology| disks.apply(change, topology)),
             command => {
                 if let Command::Recovered { id, incarnation } = &command {
                     if self.topology.level().number >= Level::AUDIT {
@@ -160,6 +172,7 @@ impl Meta {
                 let verdict = self.topology.apply(command);
                 if verdict == Verdict::Agreed {
                     self.free_names(|now, address| !now.nodes().contains_key(&address.node));
+                    self.change_disks(KnownDisks::follow);
                     self.publish();
                 }
                 verdict
@@ -177,6 +190,12 @@ impl Meta {
         let verdict = Arc::make_mut(&mut self.audit).apply(change);
         self.published_audit.send_replace(self.audit.clone());
         verdict
+    }
+
+    fn change_disks<T>(&mut self, change: impl FnOnce(&mut KnownDisks, &Topology) -> T) -> T {
+        let result = change(Arc::make_mut(&mut self.disks), &self.topology);
+        self.published_disks.send_replace(self.disks.clone());
+        result
     }
 
     fn control(&mut self, controls: Arc<Controls>) -> Verdict {
@@ -235,6 +254,7 @@ impl Meta {
     fn restarted(&mut self, node: NodeKey, below: u64) -> Verdict {
         self.free_names(|_, address| address.node == node && address.number < below);
         self.topology.withdraw_all(node, below);
+        self.change_disks(|disks, _| disks.withdraw(node));
         self.publish();
         Verdict::Agreed
     }
@@ -261,6 +281,7 @@ pub(crate) struct Decisions {
     archived: Option<Arc<Archived>>,
     controls: Arc<Controls>,
     audit: Arc<audit::Record>,
+    disks: Arc<KnownDisks>,
 }
 
 /// Precedes the state of the archive. Such sections end a snapshot, in the order of their marks. A mark reads as a type without schemas and
@@ -272,6 +293,9 @@ const CONTROLS_MARK: &[u8] = &[1, 0, 0];
 
 /// Precedes the audit record.
 const AUDIT_MARK: &[u8] = &[2, 0, 0];
+
+/// Precedes the marks and the repairs of nodes.
+const DISKS_MARK: &[u8] = &[3, 0, 0];
 
 /// Takes the section with this mark from the front of `rest`, if it is there.
 fn take_section<T: DeserializeOwned>(rest: &mut &[u8], mark: &[u8]) -> Result<Option<T>, BoxError> {
@@ -305,10 +329,11 @@ impl Decisions {
         let archived = take_section(&mut rest, ARCHIVE_MARK)?;
         let controls = take_section(&mut rest, CONTROLS_MARK)?.unwrap_or_default();
         let audit = take_section(&mut rest, AUDIT_MARK)?.unwrap_or_default();
+        let disks = take_section(&mut rest, DISKS_MARK)?.unwrap_or_default();
         if !rest.is_empty() {
             return Err("the snapshot ends with an unknown section".into());
         }
-        Ok(Self { declared, back_to, topology, names, archived, controls, audit })
+        Ok(Self { declared, back_to, topology, names, archived, controls, audit, disks })
     }
 }
 
@@ -349,6 +374,10 @@ impl Machine for Meta {
                 head.extend(AUDIT_MARK);
                 encode_into(&self.audit, &mut head)?;
             }
+            if *self.disks != KnownDisks::default() {
+                head.extend(DISKS_MARK);
+                encode_into(&self.disks, &mut head)?;
+            }
         }
         Ok(head.into())
     }
@@ -362,7 +391,9 @@ impl Machine for Meta {
             archived: self.archived,
             controls: self.controls,
             audit: self.audit,
+            disks: self.disks,
         } = Decisions::decode(head)?;
+        self.published_disks.send_replace(self.disks.clone());
         self.published_audit.send_replace(self.audit.clone());
         self.entity_types.steering().apply(self.controls.clone());
         self.published_archive.send_replace(self.archived.clone());
@@ -509,6 +540,26 @@ mod tests {
         assert_eq!(apply(&mut copy, &resumed), Verdict::Agreed);
         assert_eq!(apply(&mut copy, &paused), Verdict::Overtaken, "a late copy pauses nothing");
         assert_eq!(copy.entity_types.steering().controls().pauses, []);
+    }
+
+    #[test]
+    fn a_snapshot_has_the_marks_and_the_repairs_and_a_restart_withdraws_an_open_one() {
+        let (mut source, mut copy) = (meta(), meta());
+        source.topology.set_level(Level::of(Level::MARKS));
+        let node = NodeKey::new(&"a".into(), 1);
+        apply(&mut source, &Command::Disk(disks::DiskChange::Mark { node, mark: 7 }));
+        apply(&mut source, &Command::Disk(disks::DiskChange::Repair { id: "a".into(), replaced: node, time_ms: 9 }));
+
+        let head = source.snapshot().unwrap().head;
+        let key = encode(&node).unwrap();
+        let section = [&[3, 0, 0, 1], &key[..], b"\x07\x01\x01a", &key, &[9, 0, 0]].concat();
+        assert!(head.ends_with(&section), "the format is fixed");
+        copy.restore(&head, None).unwrap();
+        assert_eq!(*copy.published_disks.borrow(), source.disks);
+
+        apply(&mut copy, &Command::Restarted { node, below: 1 });
+        let disks = copy.published_disks.borrow();
+        assert_eq!((disks.mark_of(node), disks.repairs()), (Some(7), &[][..]));
     }
 
     #[test]

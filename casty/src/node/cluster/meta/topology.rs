@@ -120,6 +120,11 @@ impl Topology {
         now.chain(self.gone.get(id).copied()).max()
     }
 
+    /// Returns the current incarnation of the node with this name.
+    pub(crate) fn key_of(&self, id: &NodeId) -> Option<NodeKey> {
+        self.nodes.iter().find(|(_, entry)| entry.id == *id).map(|(key, _)| *key)
+    }
+
     /// Returns whether any group counts on a node.
     pub(crate) fn needs(&self, node: NodeKey) -> bool {
         self.placements.values().any(|placement| placement.has(node))
@@ -134,6 +139,7 @@ impl Topology {
             | Command::Archive(_)
             | Command::Audit(_)
             | Command::Control(_)
+            | Command::Disk(_)
             | Command::Register { .. }
             | Command::Unregister { .. }
             | Command::Restarted { .. } => None,

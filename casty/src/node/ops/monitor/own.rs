@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use super::protocol::sections::{DamagedNode, Sections};
 use super::protocol::vitals::{Concerns, Faults, LeaderView, Notices, SlowLink, Troubles, Vitals};
 use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
@@ -129,6 +130,7 @@ impl OwnFigures {
             concerns: None,
             troubles: Troubles::default(),
             notices: Notices::default(),
+            sections: Sections::default(),
         }
     }
 
@@ -304,6 +306,15 @@ impl OwnFigures {
             views: self.copies.mirroring.view_notices(),
             http_limit: self.watches.signals.http_limit(),
         }
+    }
+
+    pub(crate) fn sections(&self) -> Sections {
+        let is_down = |node| self.core.name_of(node).is_some() && !self.core.reaches(node);
+        let mut damage = self.watches.damage.heard(is_down);
+        if let Some(why) = self.core.stores().damage() {
+            damage.push(DamagedNode { node: self.core.me(), why, obstacle: self.watches.damage.own_obstacle() });
+        }
+        Sections { damage }
     }
 
     /// Returns the open links of this node whose round trip exceeds the advised third of the election timeout.

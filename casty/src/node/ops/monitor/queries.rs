@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, join_all};
 use tokio::time::{Instant, sleep};
 
 use super::own::OwnFigures;
+use super::protocol::sections::Sections;
 use super::protocol::vitals::{Troubles, Vitals};
 use super::protocol::{Answer, Query, Question};
 use super::watch::Watches;
@@ -73,7 +74,7 @@ impl Queries {
 
     /// Returns the vitals of a node, with its concerns and troubles if its release has them.
     pub(super) async fn vitals_of(&self, node: NodeKey) -> Option<Vitals> {
-        let newest_first = [Question::Notices, Question::Troubles, Question::Concerns];
+        let newest_first = [Question::Sections, Question::Notices, Question::Troubles, Question::Concerns];
         let known = newest_first.into_iter().find(|question| self.core.links().supports(node, question.needs()));
         let question = known.unwrap_or(Question::Vitals);
         // A distant node gets more time, but one that is too slow for its cluster must not hold up the report.
@@ -86,6 +87,9 @@ impl Queries {
             Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
             Answer::Notices(vitals, concerns, troubles, notices) => {
                 (Box::new(Vitals { notices, ..*vitals }), concerns, troubles)
+            }
+            Answer::Sections(vitals, concerns, troubles, notices, tagged) => {
+                (Box::new(Vitals { notices, sections: Sections::from_tagged(&tagged), ..*vitals }), concerns, troubles)
             }
             Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) | Answer::Past { .. } => return None,
         };
@@ -129,6 +133,10 @@ impl Queries {
             Question::Concerns => Answer::Concerns(vitals(), own.concerns_with_figures()),
             Question::Troubles => Answer::Troubles(vitals(), own.concerns_with_figures(), own.troubles()),
             Question::Notices => Answer::Notices(vitals(), own.concerns_with_figures(), own.troubles(), own.notices()),
+            Question::Sections => {
+                let sections = own.sections().to_tagged();
+                Answer::Sections(vitals(), own.concerns_with_figures(), own.troubles(), own.notices(), sections)
+            }
             Question::Past => {
                 // A node without a monitor has taken nothing over, so its past is the last choice.
                 let uptime = if watches.signals.has_monitor() { core.started().elapsed() } else { Duration::ZERO };

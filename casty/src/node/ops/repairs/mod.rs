@@ -10,6 +10,7 @@ mod controls;
 pub(crate) mod erasure;
 mod removal;
 mod runs;
+pub(crate) mod self_repair;
 #[cfg(feature = "export")]
 pub(crate) mod transfer;
 

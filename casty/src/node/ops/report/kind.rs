@@ -163,4 +163,8 @@ pub enum FindingKind {
     MirrorViewsOutdated,
     /// A limit of an HTTP server has turned a caller away in the last minute.
     HttpLimitReached,
+    /// The data of a node is damaged, or is an old copy.
+    DiskDamaged,
+    /// A node has replaced its damaged data in the last day.
+    DiskRepaired,
 }

@@ -85,6 +85,7 @@ impl Surveyor {
             _ => None,
         });
         survey.archive = survey.archive_findings(&self.copies.archiving);
+        survey.disks = self.core.disks().borrow().clone();
         survey.failed_backup = self.copies.backups.failure();
         survey.now = millis(self.core.env().now()) / 1_000;
         survey.controls = survey.control_findings(self.entity_types.steering());

@@ -31,6 +31,7 @@ impl Survey<'_> {
         findings.extend(self.disk_findings());
         findings.extend(self.lost_groups());
         findings.extend(self.unwritable_groups());
+        findings.extend(self.damage_findings());
         findings.extend(self.secrets());
         findings.extend(self.look_up_findings());
         findings.extend(self.unreachable_nodes());
@@ -56,6 +57,7 @@ impl Survey<'_> {
 
         // These are notes, which leave the status `ok`.
         findings.extend(Self::stuck_work(stuck));
+        findings.extend(self.repair_notes());
         findings.extend(self.filling_disks());
         findings.extend(self.moves());
         findings.extend(self.zone_findings());
@@ -91,6 +93,7 @@ impl Survey<'_> {
             findings.push(self.vitals.keys().find_map(look_ups).unwrap_or(unreachable));
         }
         findings.sort_by_key(|finding| Reverse(finding.status));
+        findings.extend(self.damage_findings());
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());
         findings.extend(self.certificates());
@@ -138,7 +141,8 @@ impl Survey<'_> {
     }
 
     fn unreachable_nodes(&self) -> Vec<Finding> {
-        let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
+        let has_known_cause = |node| self.has_other_secret(node) || self.damage_of(node).is_some();
+        let down = self.nodes(|node| self.is_down(node) && !has_known_cause(node));
         let name = match down[..] {
             [only] => argument(self.topology.nodes()[&only].id.as_str()),
             _ => "NODE".to_owned(),
@@ -208,6 +212,7 @@ impl Survey<'_> {
             lacking.contains(&node)
                 && self.reachable.contains(&node)
                 && !self.vitals.get(&node).is_some_and(is_explained)
+                && self.damage_of(node).is_none()
         });
 
         let findings = [

@@ -3,6 +3,7 @@
 mod archive;
 pub(crate) mod calls;
 mod controls;
+mod damage;
 mod deploys;
 mod faults;
 mod findings;

@@ -1,6 +1,7 @@
 //! The state of each group, from the answers of the nodes. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::deploys::Newer;
 use crate::base::{CollectTree, GroupId, NodeKey, label, line};
@@ -8,6 +9,7 @@ use crate::entity::Versions;
 use crate::entity::allocation::Placement;
 use crate::entity::controls::Work;
 use crate::net::Role;
+use crate::node::cluster::meta::disks::KnownDisks;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, Vitals};
 use crate::node::ops::monitor::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
@@ -42,6 +44,7 @@ pub(crate) struct Survey<'a> {
     pub(crate) missing_handler: Option<String>,
     /// The findings about the archive.
     pub(crate) archive: Vec<Finding>,
+    pub(crate) disks: Arc<KnownDisks>,
     pub(crate) failed_backup: Option<BackupFailure>,
     /// The findings about pauses and builds.
     pub(crate) controls: Vec<Finding>,
@@ -62,6 +65,8 @@ pub(crate) struct Standing {
     answering: BTreeSet<NodeKey>,
     /// The voters that answer, have caught up, have a disk that works, and do not shut down.
     current: BTreeSet<NodeKey>,
+    /// The voters that would be current if their data had no known damage.
+    damaged: Vec<NodeKey>,
     /// The voters that run, but whose programs have not started the state machine of the group.
     pub(super) without_machine: BTreeSet<NodeKey>,
 }
@@ -92,6 +97,20 @@ impl Standing {
 
     pub(super) fn is_current(&self, node: NodeKey) -> bool {
         self.current.contains(&node)
+    }
+
+    /// Returns whether a voter is current, apart from any damage.
+    pub(super) fn has_all_entries(&self, node: NodeKey) -> bool {
+        self.is_current(node) || self.damaged.contains(&node)
+    }
+
+    /// Returns the leader, if it has answered itself.
+    pub(super) fn confirmed_leader(&self) -> Option<NodeKey> {
+        self.leader.filter(|_| self.is_confirmed)
+    }
+
+    pub(super) fn changes_voters(&self) -> bool {
+        self.voters.len() > 1
     }
 
     /// Returns how many more replicas may fail.
@@ -140,6 +159,7 @@ impl<'a> Survey<'a> {
                     voters: led.voters.clone(),
                     answering: led.answering.clone(),
                     current: led.answering.intersection(&led.caught_up).copied().collect_tree(),
+                    damaged: Vec::new(),
                     without_machine: BTreeSet::new(),
                 },
                 None => {
@@ -153,6 +173,7 @@ impl<'a> Survey<'a> {
                         voters: vec![voters],
                         current: answering.clone(),
                         answering,
+                        damaged: Vec::new(),
                         without_machine: BTreeSet::new(),
                     }
                 }
@@ -165,6 +186,9 @@ impl<'a> Survey<'a> {
                 standing.current.remove(&node);
                 standing.without_machine.insert(node);
             }
+            let is_damaged = |node: &NodeKey| vitals.get(node).is_some_and(|it| it.own_damage(*node).is_some());
+            standing.damaged = standing.current.iter().copied().filter(is_damaged).collect();
+            standing.current.retain(|node| !is_damaged(node));
             debug_assert!(standing.current.is_subset(&standing.answering), "a current replica answers");
             standing
         };
@@ -192,6 +216,7 @@ impl<'a> Survey<'a> {
             newer: Vec::new(),
             missing_handler: None,
             archive: Vec::new(),
+            disks: Arc::default(),
             failed_backup: None,
             recover: String::new(),
             now: 0,
@@ -323,7 +348,9 @@ impl<'a> Survey<'a> {
             let groups: Vec<_> = stopped.iter().map(|group| group.id).collect();
             let lacking = stopped.iter().flat_map(|group| group.lacking()).filter(|other| *other != node);
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
-            let disks = self.names(behind.iter().copied().filter(|other| self.disk_trouble(*other).is_some()), "and");
+            let has_bad_disk =
+                |other: &NodeKey| self.disk_trouble(*other).is_some() || self.damage_of(*other).is_some();
+            let disks = self.names(behind.iter().copied().filter(has_bad_disk), "and");
             let is_stopping = |other: &NodeKey| self.vitals.get(other).is_some_and(|it| it.is_stopping);
             let stopping = self.names(behind.iter().copied().filter(is_stopping), "and");
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
@@ -360,7 +387,7 @@ impl<'a> Survey<'a> {
             Some(_) if !group.is_confirmed => {
                 Some(format!("The leader of group {} has not answered. Try again.", group.id))
             }
-            Some(_) if group.voters.len() > 1 => {
+            Some(_) if group.changes_voters() => {
                 Some(format!("The voters of group {} are changing. Try again in a moment.", group.id))
             }
             Some(_) => None,

@@ -3,6 +3,7 @@
 
 #[cfg(feature = "sim")]
 pub(crate) mod samples;
+pub(crate) mod sections;
 pub(super) mod vitals;
 
 use std::collections::BTreeMap;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use self::sections::TaggedSections;
 use self::vitals::{Concerns, Notices, Troubles, Vitals};
 use super::view::{Event, Sample};
 use crate::base::NodeId;
@@ -55,6 +57,8 @@ pub(crate) enum Question {
     Past,
     /// Asks for the vitals, the concerns, the troubles and the notices. Level 4.
     Notices,
+    /// Asks for all of these, and for the [`sections`] that the node has. Level 5.
+    Sections,
 }
 
 impl Question {
@@ -65,6 +69,7 @@ impl Question {
             Self::Concerns | Self::Ranks | Self::Chart { .. } => Capability::Concerns,
             Self::Troubles | Self::Past => Capability::Troubles,
             Self::Notices => Capability::Notices,
+            Self::Sections => Capability::Sections,
         }
     }
 }
@@ -88,6 +93,7 @@ pub(crate) enum Answer {
         charted: Vec<NodeId>,
     },
     Notices(Box<Vitals>, Box<Concerns>, Troubles, Notices),
+    Sections(Box<Vitals>, Box<Concerns>, Troubles, Notices, TaggedSections),
 }
 
 /// The first entities by four figures.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::sections::{DamagedNode, Sections};
 use super::vitals::{Concerns, LeaderView, NodeCalls, Notices, ProgramState, SlowLink, Troubles, Vitals};
 use super::{Answer, Past, Query, Question, Ranks};
 use crate::base::{GroupId, NodeKey};
@@ -47,6 +48,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Question::Troubles,
         Question::Past,
         Question::Notices,
+        Question::Sections,
     ];
     let asks = questions.map(|question| Query::Ask { id: 1, question });
 
@@ -95,6 +97,9 @@ pub(crate) fn samples() -> Vec<Query> {
         slow_links: vec![SlowLink { to: NodeKey(300), round_trip_ms: 300, is_avoided: true }],
     };
 
+    let damaged = DamagedNode { node: NodeKey(300), why: "a".to_owned(), obstacle: Some("b".to_owned()) };
+    let sections = Sections { damage: vec![damaged] }.to_tagged();
+
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),
@@ -104,6 +109,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Troubles(Box::default(), Box::default(), troubles),
         Answer::Past { uptime_ms: 300, past: Past::sample(), charted: vec!["a".into()] },
         Answer::Notices(Box::default(), Box::default(), Troubles::default(), notices),
+        Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), sections),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

@@ -1,9 +1,11 @@
-//! Everything that a node reports about itself. Each release has added a part, and the earlier parts keep their format.
+//! Everything that a node reports about itself. These parts keep the formats of their releases. Add new ones to the
+//! [sections](super::sections).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::sections::{DamagedNode, Sections};
 use crate::base::{GroupId, NodeKey};
 use crate::entity::controls::Work;
 use crate::entity::ranking::Ranked;
@@ -39,9 +41,16 @@ pub(crate) struct Vitals {
     pub(crate) troubles: Troubles,
     #[serde(skip)]
     pub(crate) notices: Notices,
+    #[serde(skip)]
+    pub(crate) sections: Sections,
 }
 
 impl Vitals {
+    /// Returns the damage that `node`, the sender of these vitals, has reported about itself.
+    pub(crate) fn own_damage(&self, node: NodeKey) -> Option<&DamagedNode> {
+        self.sections.damage.iter().find(|damaged| damaged.node == node)
+    }
+
     /// Returns whether the program runs without the state machine of a group. That is unknown while it starts or stops.
     pub(crate) fn lacks_machine(&self, group: GroupId) -> bool {
         let runs = !self.is_stopping && self.details.waits_for.is_none();

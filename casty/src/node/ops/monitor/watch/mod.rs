@@ -1,6 +1,7 @@
 //! Keeps what one node observes by itself. Nothing here asks another node.
 
 pub(crate) mod charts;
+mod damage;
 mod failures;
 pub(super) mod history;
 pub(super) mod meters;
@@ -13,6 +14,7 @@ pub(super) mod versions;
 use std::sync::Arc;
 
 use self::charts::ChartWatch;
+use self::damage::DamageWatch;
 use self::history::HistoryWatch;
 use self::signals::Signals;
 use self::traffic::TrafficWatch;
@@ -24,6 +26,7 @@ use crate::node::core::Core;
 /// The watches of one node. Each owns its state.
 pub(crate) struct Watches {
     pub(crate) signals: Signals,
+    pub(crate) damage: DamageWatch,
     pub(crate) history: HistoryWatch,
     pub(super) traffic: TrafficWatch,
     pub(super) charts: ChartWatch,
@@ -36,6 +39,7 @@ impl Watches {
         let entity_types = replicas.entity_types();
         Arc::new(Self {
             signals: Signals::default(),
+            damage: DamageWatch::default(),
             history: HistoryWatch::new(core.clone(), entity_types.clone()),
             traffic: TrafficWatch::new(core.clone(), entity_types.clone()),
             charts: ChartWatch::new(core.clone()),

@@ -1,0 +1,156 @@
+//! Notices that the data directory of this node is an old copy, such as the snapshot of a virtual machine.
+//!
+//! Such a node has forgotten votes and entries that the others count on. So each node stores a counter, its *mark*. It
+//! raises the mark before it is ready, and then once a minute: it first syncs the new value, and then proposes it. A
+//! sound directory is therefore never behind any replica of the meta group.
+//!
+//! Each peer names the mark that it knows as soon as a link opens, so an old copy is refused before its first vote.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::admission::Admission;
+use super::meta::disks::DiskChange;
+use super::meta::{Command, Topology, Verdict};
+use super::proposals::Proposals;
+use crate::base::{GroupId, Level, NodeKey, line};
+use crate::node::control::ControlMessage;
+use crate::node::core::Core;
+use crate::node::peers::Capability;
+use crate::storage::{DataFolder, FolderMember};
+
+/// How often a node raises its mark.
+const RAISE_PERIOD: Duration = Duration::from_secs(60);
+
+/// How long the meta group may take to record a mark. After that, a node becomes ready without it.
+const RECORDING_MAX: Duration = Duration::from_secs(5);
+
+/// How often a node checks whether the meta group has a leader, while a mark is due.
+const LEADER_PERIOD: Duration = Duration::from_millis(20);
+
+/// The cluster has had a higher mark of this node than its directory has.
+#[derive(Debug)]
+pub(crate) struct OutdatedFolder;
+
+/// The mark of this node, and its part in the checks of the others.
+pub(crate) struct Marks {
+    core: Arc<Core>,
+    admission: Arc<Admission>,
+    proposals: Arc<Proposals>,
+    /// `None` if the node keeps its state in memory.
+    folder: Option<DataFolder>,
+}
+
+/// Returns whether the nodes of a cluster have marks. A node that is alone has nobody who could check them.
+pub(super) fn has_marks(topology: &Topology) -> bool {
+    topology.level().number >= Level::MARKS && topology.nodes().len() > 1
+}
+
+impl Marks {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        admission: Arc<Admission>,
+        proposals: Arc<Proposals>,
+        folder: Option<DataFolder>,
+    ) -> Arc<Self> {
+        // A copy from before this start must be noticed, however soon the node stops again.
+        let has_level = core.stores().level().is_some_and(|(level, _)| level >= Level::MARKS);
+        core.readiness().set_awaits_mark(folder.is_some() && has_level && admission.record.continues());
+        Arc::new(Self { core, admission, proposals, folder })
+    }
+
+    /// Tells a peer the highest mark that the cluster has had of it.
+    pub(crate) fn greet(&self, peer: NodeKey) {
+        let known = self.core.links().cluster_id().zip(self.core.disks().borrow().mark_of(peer));
+        if let Some((cluster_id, mark)) = known
+            && self.core.links().supports(peer, Capability::Marks)
+        {
+            self.core.links().control(peer, &ControlMessage::KnownMark { cluster_id, mark });
+        }
+    }
+
+    /// Compares the stored mark with the one that a peer knows.
+    pub(crate) fn check(&self, cluster_id: u64, known: u64) -> Result<(), OutdatedFolder> {
+        if self.core.links().is_ours(cluster_id) && known > self.admission.record.mark() {
+            return Err(self.note_outdated());
+        }
+        Ok(())
+    }
+
+    /// Raises the mark until the node stops, or turns out to be outdated.
+    pub(crate) async fn run(&self) -> Result<(), OutdatedFolder> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        let mut is_recorded = false;
+        let mut is_named = false;
+        loop {
+            self.wait_for_meta_group().await;
+            if self.core.readiness().stops() {
+                return Ok(());
+            }
+            is_named = is_named || self.name_member(folder.clone()).await;
+
+            // Without this confirmation, an old copy could count past the mark of the cluster.
+            is_recorded = is_recorded || self.propose().await?;
+            if is_recorded {
+                // A store that fails stops the node in another place.
+                let Ok(()) = self.admission.record.raise_mark().await else { return Ok(()) };
+                is_recorded = self.propose().await?;
+            }
+
+            self.core.readiness().set_awaits_mark(false);
+            if is_recorded {
+                sleep(RAISE_PERIOD).await;
+            }
+        }
+    }
+
+    async fn wait_for_meta_group(&self) {
+        let mut decisions = self.core.watch_topology();
+        let is_due = |topology: &Arc<Topology>| has_marks(topology) && topology.nodes().contains_key(&self.core.me());
+        // The core keeps the sender, so the wait cannot fail.
+        drop(decisions.wait_for(|topology| topology.as_ref().is_some_and(is_due)).await);
+
+        while self.core.router().leader(GroupId::META).is_none() && !self.core.readiness().stops() {
+            sleep(LEADER_PERIOD).await;
+        }
+    }
+
+    /// Proposes the stored mark, and returns whether the meta group has recorded it.
+    async fn propose(&self) -> Result<bool, OutdatedFolder> {
+        let mark = DiskChange::Mark { node: self.core.me(), mark: self.admission.record.mark() };
+        match self.proposals.agree(&Command::Disk(mark), Instant::now() + RECORDING_MAX).await {
+            Some(Verdict::Overtaken) => Err(self.note_outdated()),
+            verdict => Ok(verdict == Some(Verdict::Agreed)),
+        }
+    }
+
+    /// Lets the directory name its member, so that the node can ask for a repair even if its file does not open.
+    async fn name_member(&self, folder: DataFolder) -> bool {
+        let Some(cluster_id) = self.core.links().cluster_id() else { return false };
+        let member = FolderMember { cluster_id, incarnation: self.admission.record.incarnation() };
+        let named = self.core.on_disk(move || folder.set_member(member)).await;
+        if let Err(error) = &named {
+            tracing::warn!(error = %line(error), "cannot write the file `member`, without which this node cannot repair itself; check the disk");
+        }
+        named.is_ok()
+    }
+
+    /// Keeps later processes from opening the directory.
+    ///
+    /// This blocks for one sync. The note has to be durable before the node ends, because its process may exit at once.
+    fn note_outdated(&self) -> OutdatedFolder {
+        if self.core.readiness().why_ended().is_some() {
+            return OutdatedFolder;
+        }
+        tracing::error!(
+            "the data directory of this node is an old copy, and lacks votes and writes that the cluster counts on; the node \
+             stops, and repairs itself at its next start if the other nodes allow it"
+        );
+        if let Some(Err(error)) = self.folder.as_ref().map(|folder| folder.note_outdated()) {
+            tracing::error!(error = %line(&error), "cannot note that the data directory is an old copy; replace this node");
+        }
+        OutdatedFolder
+    }
+}

@@ -1,0 +1,160 @@
+//! Opens the store of a starting node. If it is damaged, the node first asks its cluster whether it may
+//! [repair itself](super::ops::repairs::self_repair).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::mpsc;
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use super::control::decode_control;
+use super::ops::repairs::self_repair::{RepairAnswer, RepairMessage, RepairRequest};
+use super::ops::report::RepairObstacle;
+use super::ops::restore::offline::archive::Scratch;
+use super::{NodeConfig, StartError};
+use crate::base::line;
+use crate::net::Listening;
+use crate::storage::{DataFolder, DiskSettings, FolderMember, Identity, StoreError, Stores};
+
+/// How long a damaged node asks for permission at its start. The groups that it has led need new leaders first.
+const ASKING_MAX: Duration = Duration::from_secs(5);
+
+/// The store of a node that does not listen yet.
+pub(super) enum FoundStore {
+    Open(Arc<dyn Stores>),
+    Damaged(DamagedStore),
+}
+
+/// A closed store whose damage is confirmed.
+pub(super) struct DamagedStore {
+    folder: FolderAccess,
+    why: String,
+}
+
+/// Runs the blocking calls on a directory.
+#[derive(Clone)]
+struct FolderAccess {
+    folder: DataFolder,
+    /// A simulation runs everything on one thread.
+    is_simulated: bool,
+}
+
+impl FolderAccess {
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&DataFolder) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StartError> {
+        if self.is_simulated {
+            return Ok(work(&self.folder)?);
+        }
+        let folder = self.folder.clone();
+        let done = spawn_blocking(move || work(&folder)).await;
+        Ok(done.map_err(|ended| StartError::Record(ended.into()))??)
+    }
+
+    async fn open(&self) -> Result<Arc<dyn Stores>, StartError> {
+        Ok(self.run(|folder| folder.open()).await?)
+    }
+}
+
+/// Returns the directory of a node, unless it keeps its state in memory or in custom stores.
+pub(super) fn folder_of(config: &NodeConfig) -> Option<DataFolder> {
+    let (Some(path), Some(node)) = (config.data_dir.clone(), config.node_id.clone()) else {
+        return config.simulated_folder.clone();
+    };
+    let budget = config.memory_budget;
+    let cache_bytes = usize::try_from(budget.cache).unwrap_or(usize::MAX);
+    let settings = DiskSettings { cache_bytes, fsync: config.effective_replication().fsync };
+    let identity = Identity { node, cluster: config.name.clone() };
+    Some(DataFolder::at(path, identity, settings, budget, config.levels.newest))
+}
+
+/// Opens the store, unless it needs a repair.
+pub(super) async fn find_store(config: &NodeConfig) -> Result<FoundStore, StartError> {
+    let Some(folder) = folder_of(config) else { return Ok(FoundStore::Open(config.stores.clone())) };
+    let folder = FolderAccess { folder, is_simulated: config.data_dir.is_none() };
+    if let Some(path) = config.data_dir.clone() {
+        folder.run(move |_| Scratch::check_restored(&path)).await?;
+    }
+
+    if let Some(why) = folder.run(|folder| folder.confirm_damage()).await? {
+        return Ok(FoundStore::Damaged(DamagedStore { folder, why }));
+    }
+    match folder.open().await {
+        Err(StartError::Store(StoreError::Corrupted { .. })) => {}
+        opened => return opened.map(FoundStore::Open),
+    }
+
+    // The attempt has left a note if the disk seems to be to blame. After a false alarm, the next one succeeds.
+    match folder.run(|folder| folder.confirm_damage()).await? {
+        Some(why) => Ok(FoundStore::Damaged(DamagedStore { folder, why })),
+        None => folder.open().await.map(FoundStore::Open),
+    }
+}
+
+impl DamagedStore {
+    /// Sets the files aside if the cluster permits that, and opens an empty store. Otherwise it opens the damaged one,
+    /// which serves as far as it can.
+    pub(super) async fn repair(
+        self,
+        config: &NodeConfig,
+        listening: &mut Listening,
+    ) -> Result<Arc<dyn Stores>, StartError> {
+        let Self { folder, why } = self;
+        let (member, has_room) = folder.run(|folder| Ok((folder.member(), folder.has_room_for_copy()))).await?;
+        let answer = match member {
+            Some(member) => {
+                let obstacle = RepairObstacle::on_own_node(config.repairs_itself, has_room);
+                ask_members(listening, member, RepairRequest::new(member.incarnation, &why, obstacle)).await
+            }
+            None => RepairAnswer::refused(&RepairObstacle::NoMember),
+        };
+
+        match answer {
+            RepairAnswer::Permitted { replaced } => {
+                folder.run(move |folder| folder.set_aside(replaced)).await?;
+                tracing::warn!(
+                    why = %line(&why),
+                    "the data of this node is damaged; it has set its files aside, and copies the data from the other nodes"
+                );
+            }
+            RepairAnswer::Refused { reason } => {
+                tracing::error!(why = %line(&why), reason = %line(&reason), "the data of this node is damaged, and it cannot repair itself now");
+            }
+        }
+        folder.open().await
+    }
+}
+
+/// Asks the members of the cluster until one permits the repair. Otherwise it returns the last refusal.
+async fn ask_members(listening: &mut Listening, member: FolderMember, request: RepairRequest) -> RepairAnswer {
+    let mut last = match &request.obstacle {
+        Some(reason) => RepairAnswer::Refused { reason: reason.clone() },
+        None => RepairAnswer::refused(&RepairObstacle::NoAnswer),
+    };
+    let question = crate::codec::encode(&RepairMessage::Request(request.clone())).unwrap_or_default();
+    let (answers, mut received) = mpsc::channel::<Bytes>(1);
+
+    let receive = async {
+        while let Some(answer) = received.recv().await {
+            let Ok(RepairMessage::Answer(answer)) = decode_control(&answer) else { continue };
+            // With an obstacle of its own, the node only reports its damage.
+            if request.obstacle.is_some() {
+                return;
+            }
+            last = answer;
+            if matches!(last, RepairAnswer::Permitted { .. }) {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = receive => {}
+        () = sleep(ASKING_MAX) => {}
+        () = listening.ask_members(member.cluster_id, &question, answers) => {}
+    }
+    last
+}
