@@ -21,6 +21,21 @@ tests:
           - { labels: '{alertname="CastyNodeDown", job="casty-a", instance="1"}', value: 1 }
           - { labels: '{alertname="CastyNodeUnreachable", job="casty-a"}', value: 1 }
 
+  - name: damage lasts, but a quick repair is only a warning
+    interval: 1m
+    input_series:
+      - { series: 'up{job="casty-a", instance="1"}', values: "1x10" }
+      - { series: 'casty_damaged_nodes{job="casty-a", instance="1"}', values: "1x10" }
+      - { series: 'casty_damaged_nodes{job="casty-b", instance="1"}', values: "0x4 1 0x4" }
+      - { series: 'casty_self_repair_timestamp_seconds{job="casty-a", instance="1"}', values: "-100000x10" }
+      - { series: 'casty_self_repair_timestamp_seconds{job="casty-b", instance="1"}', values: "-100000x5 300x4" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="CastyDataDamaged", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyNodeRepairedItself", job="casty-b", instance="1"}', value: 1 }
+
   - name: all nodes are down, and then their targets disappear
     interval: 1m
     input_series:

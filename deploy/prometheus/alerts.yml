@@ -142,6 +142,25 @@ groups:
           action: Writes and elections wait for the disk. Use a faster one.
           runbook: docs/runbooks/README.md
 
+      # A repair that is possible starts within seconds.
+      - alert: CastyDataDamaged
+        expr: max by (job) (casty_damaged_nodes) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: A node has damaged data, and has not repaired itself.
+          action: "`casty status` names the node, and what keeps it from repairing itself. Stop no other node."
+          runbook: docs/runbooks/nodes.md
+
+      - alert: CastyNodeRepairedItself
+        expr: max by (job, instance) (casty_self_repair_timestamp_seconds) > time() - 24 * 3600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has replaced its damaged data in the last day."
+          action: Check its disk, and whether its machine was reverted to a snapshot.
+          runbook: docs/runbooks/nodes.md
+
       - alert: CastyDiskFillsUp
         expr: min by (job, instance) (predict_linear(casty_disk_free_bytes[6h], 24 * 3600)) < 0
         for: 1h

@@ -112,7 +112,8 @@ impl Process {
         self.ready().await;
     }
 
-    fn spawn(&mut self) {
+    /// Starts the node without waiting for it.
+    pub(crate) fn spawn(&mut self) {
         let mut words = self.wrapper.iter().map(PathBuf::from).chain([std::env::current_exe().unwrap()]);
         let mut command = Command::new(words.next().unwrap());
         command.args(words).args(["--exact", "program::node", "--nocapture"]).current_dir(&self.folder);

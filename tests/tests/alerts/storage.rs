@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use casty::archive::{Condition, MemoryStore};
+use casty_tests::cluster::{DEADLINE, eventually};
 use casty_tests::processes::Disk;
 use casty_tests::skips::{lacks, skipped};
 use serde_json::json;
@@ -21,6 +22,8 @@ const FREE: &str = "casty_disk_free_bytes";
 const SYNCS: &str = "casty_log_sync_seconds_bucket";
 const BACKED_UP: &str = "casty_backup_last_success_timestamp_seconds";
 const VERIFIED: &str = "casty_archive_verified_timestamp_seconds";
+const DAMAGED: &str = "casty_damaged_nodes";
+const REPAIRED: &str = "casty_self_repair_timestamp_seconds";
 const MIB: f64 = 1_048_576.0;
 
 /// Delays each sync by 150 ms. With `-D`, the child of the test is the node itself.
@@ -48,6 +51,28 @@ async fn another_program_fills_the_disk() {
     fs::write(disk.path().join("dump"), vec![1; 64 << 20]).unwrap();
     let low = node.scrape_with(FREE, |scrape| matches!(scrape.values(FREE)[..], [free] if free < 1_024.0 * MIB)).await;
     Alert::named("CastyDiskAlmostFull").fires_between(&good, &low);
+}
+
+#[tokio::test]
+async fn a_file_is_damaged_and_its_node_repairs_itself_once_it_may() {
+    let mut nodes = Process::three().await;
+    eventually(DEADLINE, "the directory names its member", || nodes[2].path("data/member").exists()).await;
+    let sound = nodes.showing(DAMAGED, &[0, 0, 0]).await;
+
+    nodes[2].kill();
+    let file = nodes[2].path("data/casty.redb");
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[4_096..].fill(7);
+    fs::write(file, bytes).unwrap();
+    nodes[2].set("CASTY_SELF_REPAIR", "false").spawn();
+    let damaged = nodes.scrape_with(DAMAGED, |scrape| scrape.sum(DAMAGED) > 0.0).await;
+    Alert::named("CastyDataDamaged").fires_between(&sound, &damaged);
+
+    // A supervisor starts the node again while its groups elect their leaders.
+    nodes[0].showing("casty_groups_without_leader", &[0]).await;
+    nodes[2].unset("CASTY_SELF_REPAIR").start().await;
+    let is_repaired = |scrape: &Scrape| is_recent(scrape.sum(REPAIRED)) && scrape.values(DAMAGED) == [0.0; 3];
+    Alert::named("CastyNodeRepairedItself").fires_between(&sound, &nodes.scrape_with(REPAIRED, is_repaired).await);
 }
 
 #[tokio::test]
