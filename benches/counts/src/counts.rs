@@ -91,8 +91,10 @@ const LOOK_UP: Row = Row {
 const COLD: Row = Row {
     name: "instructions of a cold write of 600 bytes",
     known: None,
-    load: Load { call: Call::Cold(600), entities: 40_000, ..WRITES },
-    calls: 12_000,
+    load: Load { call: Call::Cold(600), entities: 20_000, ..WRITES },
+    // On a clock that is not slowed down, fewer groups would split during the count.
+    groups: 3,
+    calls: 8_000,
     // The threads of a disk wait for deadlines in the kernel, and would spin on a clock that lags behind it.
     slowed: 1,
     ..WRITE
@@ -283,7 +285,7 @@ const ROWS: [Row; 42] = [
         ..POST
     },
     COLD,
-    Row { name: "instructions of the same on one node", load: Load { nodes: 1, ..COLD.load }, ..COLD },
+    Row { name: "instructions of the same on one node", load: Load { nodes: 1, ..COLD.load }, groups: 1, ..COLD },
 ];
 
 /// Prints the counts of maps and indexes, or all others. Fails if one has grown.
@@ -363,7 +365,7 @@ pub fn measure(number: usize) -> Result<(), BoxError> {
     on_one_thread(async move {
         // With the setting, one group splits to give each node a share. Without it, it splits only after ten busy seconds on
         // the slowed clock, which the many entities of a look-up can take.
-        let needs_setting = groups > 1 || load.nodes == 1 || load.call == Call::LookUp || load.call.is_cold();
+        let needs_setting = groups > 1 || load.nodes == 1 || load.call == Call::LookUp;
         let cluster = Cluster::start_with(load, needs_setting.then_some(groups)).await?;
         probe::slow_down_clock(slowed);
         if unit == Unit::Heap {
