@@ -22,7 +22,7 @@ pub fn stable_hash_parts(parts: &[&[u8]]) -> u64 {
 /// Works like [`stable_hash_parts`], for parts that are not in one slice.
 #[inline]
 pub(crate) fn stable_hash_each<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone) -> u64 {
-    /// Up to this size, it is faster to join the parts than to create a hasher.
+    /// Up to this size, the parts are joined without a call.
     const JOINED_BYTES: usize = 240;
     let mut joined = [0; JOINED_BYTES];
     let mut rest = &mut joined[..];
@@ -35,7 +35,25 @@ pub(crate) fn stable_hash_each<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone
 }
 
 fn hash_long_parts(parts: &mut dyn Iterator<Item = &[u8]>) -> u64 {
+    // Most rows fit, and joining them takes a third less than a hasher. Shorter parts would not pay for clearing this buffer.
+    let mut joined = [0; 1_024];
+    let mut length = 0;
+    while let Some(part) = parts.next() {
+        let Some(room) = joined.get_mut(length..length + size_of::<u64>() + part.len()) else {
+            return hash_with_hasher(&joined[..length], &mut std::iter::once(part).chain(parts));
+        };
+        let (prefix, content) = room.split_at_mut(size_of::<u64>());
+        prefix.copy_from_slice(&(part.len() as u64).to_le_bytes());
+        content.copy_from_slice(part);
+        length += room.len();
+    }
+    stable_hash(&joined[..length])
+}
+
+/// Hashes the parts that are already joined, and further ones.
+fn hash_with_hasher(joined: &[u8], parts: &mut dyn Iterator<Item = &[u8]>) -> u64 {
     let mut hash = XxHash3_64::new();
+    hash.write(joined);
     for part in parts {
         hash.write(&(part.len() as u64).to_le_bytes());
         hash.write(part);
@@ -104,9 +122,11 @@ mod tests {
 
     #[test]
     fn short_and_long_parts_are_hashed_in_the_same_way() {
-        for part in (0..300).map(|length| vec![7; length]) {
-            let joined = [&1_u64.to_le_bytes()[..], b"a", &(part.len() as u64).to_le_bytes(), &part].concat();
-            assert_eq!(stable_hash_parts(&[b"a", &part]), stable_hash(&joined));
+        for part in (0..1_100).map(|length| vec![7; length]) {
+            let joined =
+                [&1_u64.to_le_bytes()[..], b"a", &(part.len() as u64).to_le_bytes(), &part, &1_u64.to_le_bytes(), b"z"]
+                    .concat();
+            assert_eq!(stable_hash_parts(&[b"a", &part, b"z"]), stable_hash(&joined));
         }
     }
 

@@ -100,7 +100,7 @@ impl Reader {
             Some(until) => *until = Instant::now() + PATIENCE,
             None => return,
         }
-        let _ = self.file.read_rows(|view| rows::get(view, generation, key));
+        let _ = self.file.read_rows(|view| Ok(view.get(generation.key(key))?.is_some()));
     }
 
     fn read_swept(&self, generation: Generation) {

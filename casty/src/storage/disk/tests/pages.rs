@@ -279,7 +279,7 @@ fn after_random_damage_each_read_gives_the_right_value_or_says_that_the_file_is_
 
     let mut found = 0;
     for seed in 0..seeds {
-        let (copy, round) = if seed % 2 == 0 { (killed(closed.path()), 2) } else { (killed(running.path()), 3) };
+        let (copy, round) = if seed % 2 == 1 { (killed(running.path()), 3) } else { (killed(closed.path()), 2) };
         let mut file = fs::read(copy.path().join(FILE)).unwrap();
         let damage = damage_at_random(&mut file, &mut earlier, &mut StdRng::seed_from_u64(seed));
         fs::write(copy.path().join(FILE), file).unwrap();
