@@ -12,7 +12,7 @@ use crate::base::{GroupId, StableMap};
 pub(super) const IN_FLIGHT_MAX: usize = 64;
 
 /// The largest number of sessions that one peer may have open here. A peer needs a few for each group that it leads.
-pub(super) const SERVED_MAX: usize = 4_096;
+const SERVED_MAX: usize = 4_096;
 
 /// A reply with the number of its append.
 pub(super) type Reply = (u64, AppendResult);
@@ -31,6 +31,20 @@ pub(super) struct State {
     pub(super) asks: StableMap<u64, oneshot::Sender<Response>>,
     /// The sessions from the peer to this host, at most [`SERVED_MAX`].
     pub(super) served: StableMap<u64, Served>,
+}
+
+impl State {
+    /// Adds a session from the peer. If there are too many, the oldest one ends.
+    ///
+    /// The frame that ends a session is dropped if its lane is full, so the oldest one has most likely ended already.
+    pub(super) fn serve(&mut self, session: u64, served: Served) {
+        if self.served.len() >= SERVED_MAX
+            && let Some(oldest) = self.served.keys().min().copied()
+        {
+            self.served.remove(&oldest);
+        }
+        self.served.insert(session, served);
+    }
 }
 
 /// The follower's end of a session.
@@ -52,5 +66,20 @@ impl Peer {
     pub(super) fn close(&self) -> Vec<(u64, GroupId)> {
         let state = std::mem::take(&mut *self.lock());
         state.served.into_iter().map(|(session, served)| (session, served.group)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sessions_whose_ends_were_lost_keep_no_new_one_out() {
+        let mut state = State::default();
+        for session in 0..=SERVED_MAX as u64 {
+            state.serve(session, Served { group: GroupId(1), next: 0, input: mpsc::channel(1).0 });
+        }
+        assert_eq!(state.served.len(), SERVED_MAX);
+        assert!(state.served.contains_key(&(SERVED_MAX as u64)) && !state.served.contains_key(&0));
     }
 }

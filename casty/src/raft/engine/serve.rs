@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::assemblies::Turn;
 use super::mesh::{Mesh, OpenGroup};
-use super::peer::{IN_FLIGHT_MAX, SERVED_MAX, Served};
+use super::peer::{IN_FLIGHT_MAX, Served};
 use super::quiet::aloud;
 use super::transfers::INSTALL_WAIT;
 use super::types::{AppendRequest, EngineVote, TypeConfig};
@@ -101,11 +101,8 @@ impl Mesh {
         let peer = self.peer(from);
         let mut state = peer.lock();
         if number == 0 {
-            if state.served.len() >= SERVED_MAX {
-                return false;
-            }
             let (input, appends) = mpsc::channel(IN_FLIGHT_MAX);
-            state.served.insert(session, Served { group, next: 0, input });
+            state.serve(session, Served { group, next: 0, input });
             spawn_boxed_on(runtime, self.clone().follow(from, group, session, open_group, appends));
         }
         match state.served.get_mut(&session) {
