@@ -588,7 +588,8 @@ impl Task {
     fn record_loss(&mut self, lost: u64) {
         let Some(leader) = self.open.as_ref().map(OpenRegion::leader) else { return };
         // The record has the term of its leader, because no lost record can have had that one.
-        if self.is_recording_loss || leader.term <= lost || self.parts.state.loss_term() > lost {
+        let recorded = self.parts.state.loss_term();
+        if self.is_recording_loss || recorded > lost || recorded == leader.term {
             return;
         }
 

@@ -16,7 +16,10 @@ pub(crate) fn report(core: &Core, replicas: &Replicas, group: &Group) -> bool {
 
     // A node that has just restarted may not know the level yet.
     let is_before_upgrade = core.has_caught_up() && core.level() < Level::RECORDED_LOSSES;
-    if is_before_upgrade || table.loss_term() > term {
+    // If the next leader was elected while this replica asked the others, `term` is that of its first entry.
+    let recorded = table.loss_term();
+    let is_recorded = recorded > term || group.has_caught_up() && recorded == group.status().term;
+    if is_before_upgrade || is_recorded {
         group.set_unrecorded_loss(None);
         return false;
     }
