@@ -6,6 +6,7 @@
 //!
 //! Each peer names the mark that it knows as soon as a link opens, so an old copy is refused before its first vote.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,9 @@ use crate::storage::{DataFolder, FolderMember};
 
 /// How often a node raises its mark.
 const RAISE_PERIOD: Duration = Duration::from_secs(60);
+
+/// How soon it tries again if the meta group has not recorded the mark.
+const RETRY_PERIOD: Duration = Duration::from_secs(5);
 
 /// How long the meta group may take to record a mark. After that, a node becomes ready without it.
 const RECORDING_MAX: Duration = Duration::from_secs(5);
@@ -89,20 +93,22 @@ impl Marks {
             if self.core.readiness().stops() {
                 return Ok(());
             }
-            is_named = is_named || self.name_member(folder.clone()).await;
+            if !is_named && let Some(member) = self.member() {
+                let folder = folder.clone();
+                is_named = check_named(self.core.on_disk(move || folder.set_member(member)).await);
+            }
 
             // Without this confirmation, an old copy could count past the mark of the cluster.
             is_recorded = is_recorded || self.propose().await?;
-            if is_recorded {
+            // The last space is for entries and votes.
+            if is_recorded && !self.core.stores().is_full() {
                 // A store that fails stops the node in another place.
                 let Ok(()) = self.admission.record.raise_mark().await else { return Ok(()) };
                 is_recorded = self.propose().await?;
             }
 
             self.core.readiness().set_awaits_mark(false);
-            if is_recorded {
-                sleep(RAISE_PERIOD).await;
-            }
+            sleep(if is_recorded { RAISE_PERIOD } else { RETRY_PERIOD }).await;
         }
     }
 
@@ -126,20 +132,15 @@ impl Marks {
         }
     }
 
-    /// Lets the directory name its member, so that the node can ask for a repair even if its file does not open.
-    async fn name_member(&self, folder: DataFolder) -> bool {
-        let Some(cluster_id) = self.core.links().cluster_id() else { return false };
-        let member = FolderMember { cluster_id, incarnation: self.admission.record.incarnation() };
-        let named = self.core.on_disk(move || folder.set_member(member)).await;
-        if let Err(error) = &named {
-            tracing::warn!(error = %line(error), "cannot write the file `member`, without which this node cannot repair itself; check the disk");
-        }
-        named.is_ok()
+    /// Returns what the directory has to name, so that the node can ask for a repair without opening its file.
+    fn member(&self) -> Option<FolderMember> {
+        let cluster_id = self.core.links().cluster_id()?;
+        Some(FolderMember { cluster_id, incarnation: self.admission.record.incarnation() })
     }
 
     /// Keeps later processes from opening the directory.
     ///
-    /// This blocks for one sync. The note has to be durable before the node ends, because its process may exit at once.
+    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
     fn note_outdated(&self) -> OutdatedFolder {
         if self.core.readiness().why_ended().is_some() {
             return OutdatedFolder;
@@ -148,9 +149,20 @@ impl Marks {
             "the data directory of this node is an old copy, and lacks votes and writes that the cluster counts on; the node \
              stops, and repairs itself at its next start if the other nodes allow it"
         );
-        if let Some(Err(error)) = self.folder.as_ref().map(|folder| folder.note_outdated()) {
+        let Some((folder, member)) = self.folder.as_ref().zip(self.member()) else { return OutdatedFolder };
+        // The copy may be from before the directory named its member.
+        check_named(folder.set_member(member));
+        if let Err(error) = folder.note_outdated() {
             tracing::error!(error = %line(&error), "cannot note that the data directory is an old copy; replace this node");
         }
         OutdatedFolder
     }
+}
+
+/// Warns if the member could not be written. Returns whether it was.
+fn check_named(written: io::Result<()>) -> bool {
+    if let Err(error) = &written {
+        tracing::warn!(error = %line(error), "cannot write the file `member`, without which this node cannot repair itself; check the disk");
+    }
+    written.is_ok()
 }

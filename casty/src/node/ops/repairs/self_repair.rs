@@ -115,7 +115,7 @@ impl SelfRepair {
         let Some(folder) = &self.folder else { return std::future::pending().await };
         let mut finished = Vec::new();
         loop {
-            sleep(LOOK_PERIOD).await;
+            sleep(self.core.env().idle_period(LOOK_PERIOD)).await;
             if self.core.readiness().stops() {
                 return std::future::pending().await;
             }
