@@ -30,11 +30,11 @@ mod trust;
 pub(crate) use budget::MemoryBudget;
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
-#[cfg(feature = "sim-core")]
-pub(crate) use disk::SimulatedFolder;
 pub(crate) use disk::{
     ClusterFile, DataFolder, FolderMember, OfflineFile, StoredGroup, check_backup_room, used_and_free,
 };
+#[cfg(feature = "sim-core")]
+pub(crate) use disk::{DiskCopy, DiskLie, SimulatedFolder};
 pub use disk::{Fsync, StoreError};
 #[cfg(feature = "postgres")]
 pub use entities::PostgresStore;

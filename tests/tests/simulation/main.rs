@@ -9,6 +9,7 @@ mod findings;
 mod following;
 mod history;
 mod losses;
+mod lying_disks;
 mod mirrors;
 mod mixed;
 mod porcupine;

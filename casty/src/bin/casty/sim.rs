@@ -87,6 +87,8 @@ enum Kind {
     Archive,
     /// Only a mirror with a faulty sink: three of eleven seeds have deploys, and two have a restore
     Mirror,
+    /// Short faults, then disks that lie or return to an earlier state; nodes have disks
+    Damage,
 }
 
 impl Kind {
@@ -102,6 +104,7 @@ impl Kind {
             7 | 14 => Self::Archive,
             8 => Self::Long,
             12 => Self::Slow,
+            9 => Self::Damage,
             _ => Self::Short,
         }
     }
@@ -250,6 +253,11 @@ impl Options {
                 }),
                 _ => sim.run_one(seed, Scenario::mirror),
             },
+            Kind::Damage => {
+                // With lost writes, the checks could not tell right values from wrong ones.
+                let sim = sim.durable().faults(Faults::with_disks());
+                sim.lasting(Duration::from_secs(self.lasting) / 4).run_one(seed, Scenario::lying_disks)
+            }
             Kind::Rush if seed.is_multiple_of(2) => sim.run_one(seed, Scenario::rush),
             Kind::Rush => sim.faults(Faults::orderly()).run_one(seed, Scenario::rush),
             Kind::Deploy => {
@@ -284,6 +292,7 @@ impl Options {
             (Some(kind), _) => kind,
             // A deploy restarts each node.
             (None, Kind::Deploy | Kind::Data | Kind::Flows) if !survives_restarts => Kind::Short,
+            (None, Kind::Damage) if !self.durable => Kind::Short,
             (None, kind) => kind,
         }
     }

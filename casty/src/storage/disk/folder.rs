@@ -20,7 +20,7 @@ use crate::storage::private::{self, sync_folder};
 const MEMBER: &str = "member";
 
 /// The name of a note that keeps the node from opening its file.
-const OUTDATED: &str = "outdated";
+pub(super) const OUTDATED: &str = "outdated";
 
 /// Why a directory with that note is not opened.
 const IS_OUTDATED: &str = "it is an old copy, which lacks votes and writes that the cluster counts on";

@@ -24,8 +24,14 @@ mod identity;
 mod known_pages;
 mod lanes;
 mod lazy_journal;
+#[cfg(feature = "testkit")]
+#[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
+mod lies;
 mod lock;
 mod log;
+#[cfg(feature = "testkit")]
+#[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
+mod lying_disk;
 mod memory;
 mod meters;
 mod offline;
@@ -88,6 +94,10 @@ pub use error::StoreError;
 pub(crate) use folder::{DataFolder, FolderMember};
 pub(crate) use free_space::{check_backup_room, used_and_free};
 pub use identity::Identity;
+#[cfg(feature = "sim-core")]
+pub(crate) use lies::DiskLie;
+#[cfg(feature = "sim-core")]
+pub(crate) use lying_disk::DiskCopy;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
 #[cfg(feature = "testkit")]

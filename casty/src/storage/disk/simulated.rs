@@ -18,23 +18,24 @@ use super::damage::{self, KnownDamage, MemoryFolder, NOTE, NoteFolder};
 use super::file::{FILE, StoreFile, builder};
 use super::full_disk::{self, FullDisk};
 use super::lazy_journal::LazyJournal;
+use super::lies::FileLies;
 use super::read_only::ReadOnlyFile;
 use super::synced_journal::JournalFolder;
 use super::unsynced::{LastRun, Marker};
-use super::{DiskSettings, DiskStores, Identity, StoreError, copies, frames, tables};
+use super::{DiskStores, Identity, StoreError, copies, frames, tables};
 
 /// A disk in memory. It outlives the process that uses it. When the process ends, its handle to the disk stops working.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimulatedDisk {
-    file: SimulatedFile,
-    journal: SimulatedFile,
+    pub(super) file: SimulatedFile,
+    pub(super) journal: SimulatedFile,
     /// Whether writes count as stored before they are [synced](super::Fsync).
     is_lazy: bool,
     /// Whether the machine has stopped since the last process wrote the disk.
     stopped: bool,
     /// Whether a synced frame of the journal was damaged since then.
     is_damaged: bool,
-    notes: MemoryFolder,
+    pub(super) notes: MemoryFolder,
     /// How many pages all processes have read without a known checksum.
     unknown_pages: Arc<AtomicU64>,
     has_wrong_check: bool,
@@ -43,12 +44,14 @@ pub(crate) struct SimulatedDisk {
 
 /// A file in memory.
 #[derive(Clone, Debug, Default)]
-struct SimulatedFile(Arc<Mutex<State>>);
+pub(super) struct SimulatedFile(pub(super) Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
-struct State {
-    /// The bytes that a reader sees.
-    bytes: Vec<u8>,
+pub(super) struct State {
+    /// The bytes that a reader sees, unless the file lies.
+    pub(super) bytes: Vec<u8>,
+    /// `None` if the file never lies.
+    pub(super) lies: Option<FileLies>,
     /// The bytes that survive a loss of power.
     durable: Vec<u8>,
     /// The writes that are not in `durable` yet, split at each sync. Writes after a sync survive a loss of power only if all
@@ -103,7 +106,7 @@ impl SimulatedDisk {
 
     /// Opens a store on this disk, with the writer on the caller's runtime.
     pub(crate) fn open(&self, identity: &Identity) -> Result<DiskStores, StoreError> {
-        let (path, settings, file) = (Path::new("simulated"), DiskSettings::default(), self.file.clone());
+        let (path, settings, file) = (Path::new("simulated"), self.settings(), self.file.clone());
         let mut store =
             StoreFile::open_on(path.join(FILE), identity, &settings, None, self.checks(), move || Ok(file))?;
         // There is no marker, so the file alone has to tell whether synced frames follow.
@@ -243,19 +246,16 @@ impl SimulatedDisk {
     }
 
     /// Sets whether later processes reject the sound pages of earlier ones, as after a bug in the check.
-    #[cfg_attr(not(test), allow(dead_code, reason = "only tests raise false alarms"))]
     pub(crate) fn set_wrong_check(&mut self, is_wrong: bool) {
         self.has_wrong_check = is_wrong;
     }
 
     /// Returns how many pages all processes have read from this disk without a known checksum.
-    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
     pub(crate) fn unknown_pages(&self) -> u64 {
         self.unknown_pages.load(Ordering::Relaxed)
     }
 
     /// Returns the note that says why the file is damaged.
-    #[cfg_attr(not(test), allow(dead_code, reason = "only tests ask"))]
     pub(crate) fn damage_note(&self) -> Option<String> {
         self.notes.read(NOTE).ok().flatten()
     }
@@ -291,6 +291,7 @@ impl SimulatedDisk {
             state.durable.clear();
             state.unsynced.clear();
         }
+        self.take_back_lies();
     }
 }
 
@@ -345,7 +346,7 @@ impl SimulatedFile {
     fn after_kill(&self) -> Self {
         let mut state = self.0.lock();
         state.process_ended = true;
-        Self::with(state.bytes.clone())
+        Self::with(state.bytes.clone()).lying_like(&state)
     }
 
     fn after_power_loss(&self, seed: u64) -> Self {
@@ -366,10 +367,10 @@ impl SimulatedFile {
                 }
             }
         }
-        Self::with(bytes)
+        Self::with(bytes).lying_like(&state)
     }
 
-    fn with(bytes: Vec<u8>) -> Self {
+    pub(super) fn with(bytes: Vec<u8>) -> Self {
         Self(Arc::new(Mutex::new(State { durable: bytes.clone(), bytes, ..State::default() })))
     }
 }
@@ -433,10 +434,10 @@ impl StorageBackend for SimulatedFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let state = self.0.lock();
+        let mut state = self.0.lock();
         let bytes = state.bytes.get(offset as usize..offset as usize + out.len());
         out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
-        Ok(())
+        state.lies.as_mut().map_or(Ok(()), |lies| lies.read(offset as usize, out))
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
@@ -464,6 +465,10 @@ impl StorageBackend for SimulatedFile {
         let mut state = self.0.lock();
         // redb completes a synced transaction by writing the header of its file.
         state.process_ended |= state.kills_at_sync && offset == 0;
+        state.check()?;
+        if let State { lies: Some(lies), bytes, .. } = &mut *state {
+            lies.write(bytes, offset as usize, data);
+        }
         state.write(|| Write::At(offset, data.to_vec()))
     }
 }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::damage::NoteFolder;
 use super::file::FILE;
-use super::folder::{DataFolder, FolderDisk, remove_notes};
+use super::folder::{DataFolder, FolderDisk, OUTDATED, remove_notes};
 use super::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
 use crate::base::NodeKey;
 
@@ -62,6 +62,15 @@ impl SimulatedDisk {
     pub(crate) fn set_aside_keys(&self) -> Vec<String> {
         let note = self.notes().read(SET_ASIDE).ok().flatten().unwrap_or_default();
         note.lines().map(str::to_owned).collect()
+    }
+
+    pub(crate) fn has_old_file(&self) -> bool {
+        !self.set_aside_keys().is_empty()
+    }
+
+    /// Returns the note that says why the file is damaged or outdated.
+    pub(crate) fn alarm(&self) -> Option<String> {
+        self.damage_note().or_else(|| self.notes().read(OUTDATED).ok().flatten())
     }
 }
 

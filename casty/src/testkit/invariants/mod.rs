@@ -3,6 +3,7 @@
 //! The checks of consensus and replication inspect a simulated cluster every few milliseconds ([`Invariant`]). The checks of entities
 //! inspect the recorded history of the clients (`judge`, with the feature `sim`), in simulations and with real processes.
 
+mod alarms;
 mod committed;
 mod entries;
 mod leaders;
@@ -11,6 +12,7 @@ mod matching;
 mod neighbours;
 #[cfg(feature = "sim")]
 mod recording;
+mod repairs;
 mod tables;
 mod votes;
 
@@ -75,5 +77,8 @@ pub(super) fn of_every_cluster() -> Vec<Box<dyn Invariant>> {
         Box::new(Periodic(marks::MarksAreBounded::default())),
         Box::new(Periodic(votes::VotesAreOdd)),
         Box::new(Periodic(neighbours::ClustersStayApart)),
+        Box::new(Periodic(alarms::SoundDisksRaiseNoAlarm)),
+        // A leader may change its voters and be killed within a period.
+        Box::new(repairs::RepairsKeepCopies::default()),
     ]
 }

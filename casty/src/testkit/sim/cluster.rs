@@ -13,7 +13,7 @@ use crate::entity::table::SharedState;
 use crate::net::Role;
 use crate::node::Node;
 use crate::raft::GroupStatus;
-use crate::storage::LogStore;
+use crate::storage::{LogStore, SimulatedDisk};
 
 /// The state of the cluster between two steps of a run.
 pub struct Cluster<'a> {
@@ -43,9 +43,9 @@ pub(crate) struct Replica {
     pub(crate) status: GroupStatus,
     /// Whether it takes itself for the leader.
     pub(crate) leads: bool,
-    /// The log, unless the disk has failed.
+    /// The log, unless the disk has failed or lies.
     pub(crate) log: Option<Arc<dyn LogStore>>,
-    /// The state of a data group, unless the disk has failed.
+    /// The state of a data group, unless the disk has failed or lies.
     pub(crate) table: Option<SharedState>,
 }
 
@@ -67,6 +67,16 @@ impl<'a> Cluster<'a> {
     /// Returns the nodes of other clusters that have the address of a machine.
     pub(crate) fn neighbours(&self) -> impl Iterator<Item = Arc<Node>> {
         self.hosts.iter().filter_map(Host::neighbour)
+    }
+
+    /// Returns the disks of all machines, with their numbers.
+    pub(crate) fn disks(&self) -> impl Iterator<Item = (usize, &SimulatedDisk)> {
+        self.hosts.iter().map(|host| (host.number, host.disk()))
+    }
+
+    /// Returns whether the disk of a machine was damaged or reverted, and its repair may not have ended.
+    pub(crate) fn is_damaged(&self, node: usize) -> bool {
+        self.hosts[node].is_damaged
     }
 
     /// Returns all replicas on nodes that are running and not paused.
@@ -140,10 +150,10 @@ impl<'a> Cluster<'a> {
             let replicas =
                 running.and_then(|incarnation| Some((incarnation.process.node()?, incarnation.disk.clone())));
             replicas.into_iter().flat_map(move |(node, disk)| {
-                let (cluster_id, readable) = (node.cluster_id().unwrap_or_default(), !disk.has_failed());
+                let (cluster_id, readable) = (node.cluster_id().unwrap_or_default(), disk.is_readable());
                 let key = node.me().key;
                 node.groups().into_iter().map(move |(id, status)| {
-                    let (group, log) = (ClusterGroup { cluster_id, id }, disk.log_of(id).filter(|_| readable));
+                    let (group, log) = (ClusterGroup { cluster_id, id }, if readable { disk.log_of(id) } else { None });
                     Replica {
                         node: host.number,
                         incarnation: host.incarnations(),

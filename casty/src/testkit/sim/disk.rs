@@ -54,9 +54,11 @@ impl Disk {
         }
     }
 
-    /// Whether the disk has failed.
-    pub(super) fn has_failed(&self) -> bool {
-        matches!(self, Self::Durable(folder) if folder.disk().has_failed())
+    /// Whether the checks may read the disk. They must not find its damage before the node does.
+    pub(super) fn is_readable(&self) -> bool {
+        let Self::Durable(folder) = self else { return true };
+        let is_working = folder.stores().is_some_and(|stores| stores.record().is_ok());
+        is_working && !folder.disk().has_failed() && !folder.disk().lies_to_readers()
     }
 
     /// Returns the log of a group, if the process has opened it.

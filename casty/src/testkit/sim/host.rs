@@ -39,6 +39,8 @@ pub(super) struct Setup {
     pub(super) seed: u64,
     /// Whether nodes have disks.
     pub(super) durable: bool,
+    /// Whether the disks can lie.
+    pub(super) has_lying_disks: bool,
     /// Whether the first node runs an earlier release until a fault restarts it. Then the cluster switches to the new level.
     pub(super) upgrades: bool,
 }
@@ -52,6 +54,8 @@ pub(super) struct Host {
     disk: SimulatedDisk,
     /// Whether the last process ended before it had got back the entries that an earlier one had lost.
     ended_behind: bool,
+    /// Whether the disk was damaged or reverted, and the run has not seen its repair yet.
+    pub(super) is_damaged: bool,
     /// How often the node was renamed.
     renamed: u64,
     /// How far the clock of the machine is ahead of the simulated time.
@@ -256,6 +260,7 @@ impl Host {
             setup,
             incarnations: 0,
             ended_behind: false,
+            is_damaged: false,
             renamed: 0,
             clock_ahead: Duration::ZERO,
             pace: STEP,
@@ -299,7 +304,12 @@ impl Host {
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
         let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
         // Odd seeds upgrade, from each earlier level in turn.
-        let level = if earlier { (self.setup.seed / 2 % u64::from(Level::NEWEST)) as u16 } else { Level::NEWEST };
+        let level = match earlier {
+            // Without a synced journal, a bad page of the last commit looks like a torn write.
+            true if self.setup.has_lying_disks => Level::NEWEST - 1,
+            true => (self.setup.seed / 2 % u64::from(Level::NEWEST)) as u16,
+            false => Level::NEWEST,
+        };
         let config = self.setup.config.clone().level_newest(level);
         let config = {
             let _inside = runtime.enter();
@@ -377,7 +387,10 @@ impl Host {
         let Some(incarnation) = self.incarnation.take() else { return false };
         if let Disk::Durable(folder) = &incarnation.disk {
             let disk = folder.disk();
-            self.ended_behind = lacks_entries(folder).unwrap_or(self.ended_behind);
+            // Only the node may find damage, so the simulator does not read such a disk.
+            if !self.is_damaged {
+                self.ended_behind = lacks_entries(folder).unwrap_or(self.ended_behind);
+            }
             let seed = stable_hash_parts(&[&self.setup.seed.to_le_bytes(), &self.incarnations.to_le_bytes()]);
             // The old process keeps the old disk. It cannot write to the new one while it stops.
             let cut = (power || disk.has_failed()) && (loses || !disk.is_lazy());
@@ -394,6 +407,11 @@ impl Host {
     /// Returns whether a loss of power can lose writes that the node has acknowledged.
     pub(super) fn is_lazy(&self) -> bool {
         self.setup.durable && self.disk.is_lazy()
+    }
+
+    /// Returns the disk of the machine.
+    pub(super) fn disk(&self) -> &SimulatedDisk {
+        &self.disk
     }
 
     /// Damages an acknowledged frame in the journal of a machine without a running node.
@@ -435,6 +453,7 @@ impl Host {
     /// Returns whether the machine has all writes that its nodes have acknowledged.
     pub(super) fn has_all_writes(&self) -> bool {
         match self.incarnation.as_ref().map(|incarnation| &incarnation.disk) {
+            _ if self.is_damaged => false,
             None => !self.disk.may_lack_writes() && !self.ended_behind,
             Some(Disk::Memory(_)) => true,
             Some(Disk::Durable(folder)) => lacks_entries(folder).is_ok_and(|lacks| !lacks),
@@ -443,10 +462,20 @@ impl Host {
 
     /// Kills the node. The next one gets another name and an empty disk.
     pub(super) fn rename(&mut self) {
+        self.replace_disk();
+        self.renamed += 1;
+    }
+
+    /// Kills the node. The next one keeps its name, and gets an empty disk.
+    pub(super) fn replace_disk(&mut self) {
         self.crash(false, false);
         self.ended_behind = false;
-        self.renamed += 1;
         self.disk = new_disk(&self.setup, self.number);
+    }
+
+    /// Sets whether the next processes reject sound pages.
+    pub(super) fn set_wrong_check(&mut self, is_wrong: bool) {
+        self.disk.set_wrong_check(is_wrong);
     }
 
     pub(super) fn name(&self) -> Name {
@@ -606,7 +635,8 @@ fn lacks_entries(folder: &SimulatedFolder) -> std::io::Result<bool> {
 /// Returns an empty disk. Half of the disks are not synced at every commit.
 fn new_disk(setup: &Setup, number: usize) -> SimulatedDisk {
     let draw = stable_hash_parts(&[b"disk", &setup.seed.to_le_bytes(), &(number as u64).to_le_bytes()]);
-    if draw.is_multiple_of(2) { SimulatedDisk::lazy() } else { SimulatedDisk::default() }
+    let disk = if draw.is_multiple_of(2) { SimulatedDisk::lazy() } else { SimulatedDisk::default() };
+    if setup.has_lying_disks { disk.able_to_lie(draw) } else { disk }
 }
 
 fn runtime(seed: u64) -> std::io::Result<Runtime> {

@@ -22,6 +22,9 @@ use crate::testkit::workload::{
 /// a node retries a store that fails.
 const STORE_TIMEOUT_MS: Range<u64> = 200..6_000;
 
+/// With so many objects of each type, their rows fill several pages.
+const OBJECTS_ON_LYING_DISKS: u64 = 40;
+
 /// How often a setup tries again to start its types.
 const START_PERIOD: Duration = Duration::from_millis(100);
 
@@ -51,7 +54,7 @@ impl Scenario {
         // Its check comes first, because no other request may come before its sends.
         self.idle_callers();
         self.clerks();
-        self.mixed_of(None);
+        self.mixed_of(None, Pace::default());
         self.count_runs();
         self.finally("each job and its nested ask take effect once", Clerks::check_effects);
     }
@@ -65,6 +68,16 @@ impl Scenario {
         self.client(workload::steady_calls::start);
         let invariant = "calls succeed while a well-connected majority exists";
         self.while_slow = Some(Check::new(invariant, workload::steady_calls::check));
+    }
+
+    /// Adds reads and writes of many entities, on disks that lie after the other faults: they flip bits, lose and misplace writes, fail
+    /// reads, or return to an earlier state. No wrong value may reach a client or another replica, and a damaged node has to
+    /// repair itself.
+    ///
+    /// It needs [disks](Sim::durable), and replaces [`mixed`](Self::mixed).
+    pub fn lying_disks(&mut self) {
+        self.has_lying_disks = true;
+        self.mixed_of(None, Pace { objects: OBJECTS_ON_LYING_DISKS, ..Pace::default() });
     }
 
     /// Adds a rush of orders through a ring of entities, each of which posts to the next one. All accepted orders must finish, and without
@@ -224,15 +237,12 @@ impl Scenario {
     /// Adds the reads and writes of [`mixed`](Self::mixed), but keeps their entities in an external store. `store` is the name that
     /// was given to [`entity_store`](Self::entity_store).
     pub fn mixed_in(&mut self, store: &str) {
-        self.mixed_of(Some(store.to_owned()));
+        self.mixed_of(Some(store.to_owned()), Pace { timeout_ms: STORE_TIMEOUT_MS, ..Pace::default() });
     }
 
-    fn mixed_of(&mut self, store: Option<String>) {
+    fn mixed_of(&mut self, store: Option<String>, pace: Pace) {
         self.upgrades = self.seed() % 2 == 1;
-        let (books, mut pace) = (Books::new(), Pace::default());
-        if store.is_some() {
-            pace.timeout_ms = STORE_TIMEOUT_MS;
-        }
+        let books = Books::new();
         let (of_nodes, of_clients) = ((books.clone(), pace.clone(), store.clone()), (books.clone(), pace.clone()));
         self.client(move |client| {
             let (books, pace, store) = of_nodes.clone();

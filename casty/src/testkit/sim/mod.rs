@@ -100,6 +100,7 @@ mod backup;
 mod client;
 mod clock;
 mod cluster;
+mod damage_plan;
 mod disk;
 mod early_stop;
 mod failure;

@@ -27,6 +27,8 @@ pub struct Scenario {
     pub(super) programs: Vec<Program>,
     /// Whether the cluster begins at an earlier level.
     pub(super) upgrades: bool,
+    /// Whether disks are damaged or reverted after the other faults.
+    pub(super) has_lying_disks: bool,
 }
 
 /// Changes the configuration of the node with this number.
@@ -58,6 +60,7 @@ impl Scenario {
             while_slow: None,
             programs,
             upgrades,
+            has_lying_disks: false,
         }
     }
 

@@ -2,6 +2,8 @@
 //! Faults begin between two steps.
 
 mod conditions;
+mod damage;
+mod repair;
 mod slow_links;
 
 use std::ops::Range;
@@ -17,6 +19,7 @@ use super::backup::{Backup, Recovered};
 use super::client::{Restore, Shared, Violation};
 use super::clock::{CLOCK_AHEAD_MAX, STEP, SimClock};
 use super::cluster::Cluster;
+use super::damage_plan::DamagePlan;
 use super::early_stop::EarlyStop;
 use super::fault::{Fault, FaultKind};
 use super::faults_on::ActiveFaults;
@@ -101,6 +104,9 @@ pub(super) struct Simulation {
     stalls: Stalls,
     early_stop: Option<EarlyStop>,
     long_fault: Option<LongFault>,
+    damage_plan: Option<DamagePlan>,
+    /// Whether the cluster waits for an unreachable node for longer than the run lasts.
+    is_awaited: bool,
     backup: Option<Backup>,
     archive: Option<Archiving>,
     rollouts: Rollouts,
@@ -119,7 +125,9 @@ impl Simulation {
         let seeds: Vec<_> = (0..nodes.min(SEEDS)).map(HostNet::address).collect();
         let config = NodeConfig::new(String::new()).tls(Tls::insecure()).expected_size(nodes);
         let long_fault = sim.has_long_fault.then(|| LongFault::draw(sim, seed));
-        let is_awaited = long_fault.as_ref().is_some_and(|long| long.is_awaited);
+        let damage_plan = (scenario.has_lying_disks && sim.durable).then(|| DamagePlan::of(sim, seed));
+        let is_awaited = long_fault.as_ref().is_some_and(|long| long.is_awaited)
+            || damage_plan.is_some_and(|plan| plan.is_awaited(seed));
         let config = config.remove_after(if is_awaited { REMOVE_LATE_AFTER } else { REMOVE_AFTER });
         let config = config.durability(Durability::balanced().replicas(sim.replicas));
         let config =
@@ -158,10 +166,10 @@ impl Simulation {
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
             let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
-            Host::new(
-                number,
-                Setup { config, configure, setups, client, network, trace: trace.clone(), seed, durable, upgrades },
-            )
+            let (trace, has_lying_disks) = (trace.clone(), damage_plan.is_some());
+            let setup =
+                Setup { config, configure, setups, client, network, trace, seed, durable, has_lying_disks, upgrades };
+            Host::new(number, setup)
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
         if sim.faults.kinds.contains(&FaultKind::ClockDifference) {
@@ -188,6 +196,8 @@ impl Simulation {
             stalls: Stalls::new(sim.timeouts.map_or(sim.raft.election_max, |(election, _)| election)),
             early_stop,
             long_fault,
+            damage_plan,
+            is_awaited,
             backup: None,
             archive,
             rollouts,
@@ -218,6 +228,9 @@ impl Simulation {
         if let Some(check) = self.scenario.while_slow.take() {
             self.run_slow_links(sim, &check)?;
         }
+        if let Some(plan) = self.damage_plan {
+            self.run_damage(sim, plan)?;
+        }
         if let Some(long_fault) = self.long_fault.take() {
             self.run_long_fault(sim, long_fault)?;
         }
@@ -245,7 +258,7 @@ impl Simulation {
     fn run_faults(&mut self, sim: &Sim) -> Result<(), Violation> {
         let (begin, nodes) = (self.clock.now(), self.hosts.len());
         let mut faults = sim.faults.clone();
-        if self.long_fault.as_ref().is_some_and(|long| long.is_awaited) {
+        if self.is_awaited {
             // The cluster would also wait for the node with the earlier name, which never returns.
             faults = faults.without(FaultKind::NewName);
         }
@@ -268,14 +281,19 @@ impl Simulation {
             if let Some(condition) = self.archive.as_mut().and_then(|archive| archive.disturb(now)) {
                 self.note(format!("the store of the archive: {condition:?}"));
             }
-            let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
-            if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, plan.next_fault())) {
-                self.note(note);
-            }
+            self.split_before(plan.next_fault());
             self.roll_out(sim);
             self.step()?;
         }
         Ok(())
+    }
+
+    /// Asks a group to split, if the next fault is near.
+    fn split_before(&mut self, next_fault: Duration) {
+        let cluster = Cluster::new(self.clock.now(), &self.hosts, &self.active_faults.losses);
+        if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, next_fault)) {
+            self.note(note);
+        }
     }
 
     /// Restarts the next node with the program that is being rolled out, if it may stop.

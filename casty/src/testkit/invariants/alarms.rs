@@ -1,0 +1,31 @@
+//! Checks that only damage raises an alarm.
+
+use super::Invariant;
+use crate::testkit::sim::Cluster;
+
+/// Checks that a node with a sound disk neither reports damage nor sets its file aside, and that no node reads a page unchecked.
+pub(super) struct SoundDisksRaiseNoAlarm;
+
+impl Invariant for SoundDisksRaiseNoAlarm {
+    fn name(&self) -> &str {
+        "each page is checked, and a sound disk raises no alarm"
+    }
+
+    fn check(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
+        for (node, disk) in cluster.disks() {
+            if disk.unknown_pages() > 0 {
+                return Err(format!("node-{node} has read a page without a known checksum"));
+            }
+            if cluster.is_damaged(node) {
+                continue;
+            }
+            if let Some(why) = disk.alarm() {
+                return Err(format!("node-{node} reports damage: {why}"));
+            }
+            if disk.has_old_file() {
+                return Err(format!("node-{node} has set its file aside"));
+            }
+        }
+        Ok(())
+    }
+}
