@@ -10,8 +10,10 @@
 //!
 //! A node may be killed, or leave, if each group keeps a majority of its replicas. A node that lost its replicas counts as
 //! lost until the other nodes report that all replicas are rebuilt. Nodes that keep their state on disks lose nothing when
-//! they are killed, so any number of them may be killed, also all at once.
+//! they are killed, so any number of them may be killed, also all at once. After these faults, one such node at a time gets a
+//! damaged or earlier file, and has to repair itself.
 
+mod bad_disk;
 mod damage;
 mod evidence;
 mod fault;

@@ -26,7 +26,7 @@ pub struct Options {
     /// How long each cluster is under faults, in seconds.
     #[arg(long, default_value_t = 40)]
     pub round_seconds: u64,
-    /// Keep the nodes' state on disks. Any number of nodes may then be killed, also all at once.
+    /// Keep the nodes' state on disks. Any number of nodes may then be killed, also all at once, and some get damaged files.
     #[arg(long)]
     pub durable: bool,
 
@@ -69,11 +69,15 @@ impl Options {
             seed,
             clients: self.clients,
             spares: self.spares.into(),
+            bad_disks: if self.durable { BAD_DISKS } else { 0 },
             faults_for: round.min(left.max(ROUND_MIN)),
             evidence: self.evidence.clone(),
         }
     }
 }
+
+/// How often a round damages a node. It may be the same one each time, and a node repairs itself only twice a week.
+const BAD_DISKS: usize = 2;
 
 /// The minimum length of a round.
 const ROUND_MIN: Duration = Duration::from_secs(10);

@@ -41,6 +41,8 @@ pub struct RoundReport {
     pub leaves: usize,
     /// The number of nodes that were restarted after they were killed or had left, and got all their replicas back.
     pub replaced: usize,
+    /// The number of nodes that found their data damaged, and repaired themselves.
+    pub repairs: usize,
     /// The number of programs that all nodes got, not counting the first one.
     pub rollouts: usize,
     /// The number of transfers that flows have made or undone.
@@ -93,7 +95,8 @@ impl fmt::Display for RoundReport {
         )?;
         write!(f, ", longest failover {}", Ms(self.longest_failover_ms))?;
         write!(f, ", recovered within {}, replicas rebuilt within {}", Ms(self.recovery_ms), Ms(self.whole_ms))?;
-        write!(f, ", {} left, {} replaced, {} groups", self.leaves, self.replaced, self.groups)?;
+        write!(f, ", {} left, {} replaced, {} repaired", self.leaves, self.replaced, self.repairs)?;
+        write!(f, ", {} groups", self.groups)?;
         write!(f, ", {} rollouts, {} transfers by flows", self.rollouts, self.transfers)?;
         write!(f, ", {}", self.payments)?;
         if *late_asks > 0 {
@@ -123,6 +126,7 @@ impl fmt::Display for Report {
         let (leaves, replaced) = (sum(|round| round.leaves), sum(|round| round.replaced));
         write!(f, ", longest recovery {}, replicas rebuilt within {}", Ms(recovery), Ms(whole))?;
         write!(f, "; {leaves} nodes left, {replaced} took the places of others")?;
+        write!(f, ", {} repaired themselves", sum(|round| round.repairs))?;
         write!(f, "; {} rollouts, {} transfers by flows", sum(|round| round.rollouts), sum(|round| round.transfers))?;
         let unsolvable = sum(|round| round.payments.unsolvable.values().sum());
         write!(f, "; {} payments, {unsolvable} more in unsolvable histories", sum(|round| round.payments.owed))

@@ -8,9 +8,12 @@ use std::time::Duration;
 use casty::testkit::invariants::judge;
 use casty::testkit::workload::{MapsAndFlows, Notes, Recording};
 use futures_util::future::try_join_all;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
+use super::bad_disk::{DiskFault, supervise};
 use super::damage::Damage;
 use super::evidence::{gather, keep};
 use super::fault::Fault;
@@ -66,6 +69,8 @@ pub struct Plan {
     pub clients: u64,
     /// The number of nodes that join and leave besides the founders.
     pub spares: usize,
+    /// How often the data of a durable node is damaged or reverted after the other faults. At most 2.
+    pub bad_disks: usize,
     /// How long faults are injected.
     pub faults_for: Duration,
     /// The folder to which the logs and histories are copied if there are violations or unproven checks.
@@ -79,6 +84,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     setup.remove_after = REMOVE_AFTER;
     setup.rollout = Some(0);
     setup.payments = true;
+    setup.supervised = true;
     let network = network(wires, setup.founders + plan.spares)?;
     let mut report = RoundReport { seed: plan.seed, wires: describe(&network).to_owned(), ..RoundReport::default() };
     let mut round = Round::begin(network, setup, plan).await?;
@@ -164,6 +170,7 @@ impl Round {
         self.recover().await?;
         self.whole = self.become_whole(self.faults.1).await?;
         self.write_all().await?;
+        self.damage_disks(report).await?;
         self.deploy_last_program(report).await?;
         let notes = self.finish(report).await?;
         restore_and_check(&mut self.processes, self.purchases, report).await?;
@@ -218,6 +225,28 @@ impl Round {
             self.apply(&restart).await?;
         }
         self.faults.1 = self.processes.clock().now();
+        Ok(())
+    }
+
+    /// Damages one node at a time under load, and waits until it has repaired itself.
+    async fn damage_disks(&mut self, report: &mut RoundReport) -> Result<(), HarnessError> {
+        let mut rng = StdRng::seed_from_u64(self.plan.seed);
+        for _ in 0..self.plan.bad_disks {
+            let nodes = self.processes.running();
+            let (node, fault) = (nodes[rng.random_range(0..nodes.len())], DiskFault::choose(&mut rng));
+            self.log(format_args!("damage node-{}: {fault:?}", node + 1));
+            self.loaded.remove(&node);
+            // The node starts with the program that is being rolled out.
+            self.damage.record(&Fault::Deploy(node));
+
+            fault.inject(&mut self.processes, node, &mut rng).await?;
+            if supervise(&mut self.processes, node).await? {
+                report.repairs += 1;
+            } else if fault.is_certain() {
+                report.violations.push(format!("node-{} has started with an earlier copy of its data", node + 1));
+            }
+            self.load().await?;
+        }
         Ok(())
     }
 

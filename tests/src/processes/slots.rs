@@ -45,6 +45,8 @@ pub struct Setup {
     pub rollout: Option<usize>,
     /// Whether the nodes make payments, and have an archive and a mirror.
     pub payments: bool,
+    /// Whether a process ends when the store of its node fails, so that a supervisor can start it again.
+    pub supervised: bool,
 }
 
 /// The nodes of a run, numbered from 0. Their processes, network and files are removed when this value is dropped. If a test
@@ -85,6 +87,7 @@ impl Setup {
             unsynced: false,
             rollout: None,
             payments: false,
+            supervised: false,
         }
     }
 }
@@ -152,6 +155,9 @@ impl Processes {
         }
         if self.setup.payments {
             command.arg("--outside").arg(self.folder.path());
+        }
+        if self.setup.supervised {
+            command.arg("--supervised");
         }
         if self.is_restored {
             command.arg("--join-only");

@@ -12,8 +12,14 @@ use super::alone;
 async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned() {
     let _alone = alone().await;
     let setup = Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 5);
-    let plan =
-        Plan { seed: 1, clients: 2, spares: 0, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
+    let plan = Plan {
+        seed: 1,
+        clients: 2,
+        spares: 0,
+        bad_disks: 0,
+        faults_for: Duration::from_secs(repetitions(9, 18)),
+        evidence: None,
+    };
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(250, 500), "{report}");
@@ -26,8 +32,14 @@ async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned()
 async fn every_promise_holds_while_any_number_of_durable_processes_is_killed() {
     let _alone = alone().await;
     let setup = Setup { durable: true, ..Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 3) };
-    let plan =
-        Plan { seed: 2, clients: 2, spares: 2, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
+    let plan = Plan {
+        seed: 2,
+        clients: 2,
+        spares: 2,
+        bad_disks: repetitions(1, 2),
+        faults_for: Duration::from_secs(repetitions(9, 18)),
+        evidence: None,
+    };
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(150, 300), "{report}");

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use casty::base::BoxError;
+use casty::cluster::NotReady;
 use casty::prelude::*;
 use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::time::timeout;
@@ -35,7 +36,16 @@ pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
     let node = Arc::new(Node::start(config).await?);
     let handler = OrderHandler::open(options, node.clone(), maps_and_flows).await?;
     let ready = tokio::spawn(get_ready(node.clone(), handler.clone(), declare));
-    while let Some(Numbered { number, what }) = orders.recv().await {
+    let mut result = Ok(());
+    loop {
+        let order = tokio::select! {
+            order = orders.recv() => order,
+            why @ NotReady::StoreFailed = node.ended(), if options.supervised => {
+                result = Err(why.into());
+                None
+            }
+        };
+        let Some(Numbered { number, what }) = order else { break };
         if matches!(what, Order::Stop) {
             say(&Said::Answer(Numbered { number, what: Answer::Done }));
             break;
@@ -49,7 +59,7 @@ pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
     ready.abort();
     // If the shutdown takes too long, the process ends without it.
     let _ = timeout(SHUTDOWN_LIMIT, node.shutdown()).await;
-    Ok(())
+    result
 }
 
 async fn get_ready(node: Arc<Node>, handler: Arc<OrderHandler>, declare: Declare) {

@@ -50,6 +50,9 @@ pub struct Options {
     /// Also make payments. This folder holds the systems outside the cluster: the provider, the archive and the mirror.
     #[arg(long)]
     pub outside: Option<PathBuf>,
+    /// End the process when the store of the node fails.
+    #[arg(long)]
+    pub supervised: bool,
     /// Never bootstrap a cluster.
     #[arg(long)]
     pub join_only: bool,
