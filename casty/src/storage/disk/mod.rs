@@ -328,6 +328,10 @@ impl Stores for DiskStores {
         let (file, writer) = (self.writer.file(), Arc::downgrade(&self.writer));
         let copied = spawn_blocking(move || {
             let file = file?;
+            // A follower applies committed entries before its own disk has them. A disk with trouble is copied as it is.
+            if let Some(writer) = writer.upgrade().filter(|it| it.space() == Space::Enough && it.trouble().is_none()) {
+                writer.wait()?;
+            }
             let copied = file.back_up(&folder);
             if let Some(writer) = writer.upgrade() {
                 // The result of the copy has the same error.
