@@ -88,7 +88,7 @@ async fn serve(mesh: Arc<Mesh>, stream: Box<dyn Stream>, from: String, slot: Slo
             match check(&mesh, &asker).await {
                 Ok(()) => {
                     answer(&mesh, accepted).await;
-                    mesh.with_peers(|peers| peers.introduce(asker, Instant::now()));
+                    mesh.with_peers(|peers| peers.meet(asker, Instant::now()));
                 }
                 Err(reason) => refuse(&mesh, &mut accepted, &from, reason).await,
             }

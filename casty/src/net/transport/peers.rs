@@ -106,6 +106,16 @@ impl PeerTable {
         }
     }
 
+    /// Adds a peer that has introduced itself, and has answered at its address.
+    ///
+    /// A node that starts on an old copy of its directory has a lower bump than an earlier process. It needs a link to find that out.
+    pub(super) fn meet(&mut self, member: Member, now: Instant) {
+        if let Some(peer) = self.peers.get_mut(&member.key).filter(|peer| !peer.alive) {
+            peer.member = member.clone();
+        }
+        self.introduce(member, now);
+    }
+
     /// Returns whether this node dials the peer. Of two nodes, the one with the smaller key dials.
     pub(super) fn dials(&self, peer: NodeKey) -> bool {
         self.me.key < peer
@@ -291,6 +301,21 @@ mod tests {
         table.set_alive(&[me()]);
         assert!(table.target(a.key, now).is_none());
         assert!(table.peers.is_empty());
+    }
+
+    #[test]
+    fn a_peer_with_a_lower_bump_is_dialled_at_its_new_address_once_its_earlier_process_is_down() {
+        let (mut table, now) = (table(), Instant::now());
+        let earlier = Member { bump: 9, ..member("a", 1) };
+        let reverted = Member { addr: "127.0.0.1:2".to_owned(), ..member("a", 1) };
+        table.set_alive(&[me(), earlier.clone()]);
+        table.start_keeping(now);
+
+        table.meet(reverted.clone(), now);
+        assert_eq!(table.target(earlier.key, now).unwrap().member, earlier);
+        table.set_alive(&[me()]);
+        table.meet(reverted.clone(), now);
+        assert_eq!(table.target(earlier.key, now).unwrap().member, reverted);
     }
 
     #[test]
