@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use casty::admin::recover;
 use casty::base::NodeKey;
 use casty::cluster::{NodeConfig, NotReady, StartError};
 use casty::monitor::{FindingKind, Status};
@@ -11,11 +12,13 @@ use casty::storage::StoreError;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
 use casty_tests::damage::{copy_folder, flip_bit_in_rows, put_back_page};
+use casty_tests::fixtures::unpack;
 use casty_tests::health::{finding_about, has, health_with};
 use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, interval, timeout};
 
+use super::recovery::alone;
 use crate::support::accounts;
 
 const ACCOUNTS: usize = 600;
@@ -189,10 +192,15 @@ async fn a_reverted_node_ends_before_it_is_ready_and_repairs_itself_at_its_next_
     let (old, snapshot) = (bank.key(2), Folders::new(1));
     bank.stop(2).await;
     copy_folder(bank.path(2), snapshot.path(0));
-    bank.restart(2).await;
-    bank.deposit_to_all(2, 5_000).await;
-    bank.stop(2).await;
+    // After several restarts, gossip ignores a process with the numbers of the snapshot.
+    for _ in 0..3 {
+        bank.restart(2).await;
+        bank.deposit_to_all(2, 5_000).await;
+        bank.stop(2).await;
+    }
     copy_folder(snapshot.path(0), bank.path(2));
+    // A snapshot from before the upgrade lacks this file.
+    fs::remove_file(bank.path(2).join("member")).unwrap();
 
     bank.try_start(2).await.unwrap();
     assert_eq!(timeout(DEADLINE, bank.cluster.node(2).ready()).await, Ok(Err(NotReady::StoreFailed)));
@@ -380,4 +388,32 @@ async fn a_moved_directory_and_cold_copies_of_all_nodes_keep_their_incarnations(
     bank.cluster.start_again(&bank.folders, 0..3).await;
     assert_eq!([0, 1, 2].map(|number| bank.key(number)), keys);
     bank.check_copy_of(0).await;
+}
+
+/// With `CASTY_FIXTURE=FILE`, this also writes a new fixture.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_fixture_with_marks_and_a_repair_is_recovered() {
+    let (stored, into) = (Folders::new(1), Folders::new(1));
+    let file = stored.path(0).join("casty.redb");
+    if let Some(fixture) = std::env::var_os("CASTY_FIXTURE") {
+        let mut bank = Bank::start(|config| config).await;
+        let old = bank.key(2);
+        bank.stop(2).await;
+        bank.ruin(2);
+        bank.supervise_until_replaced(&[(2, old)]).await;
+        // The snapshot has the repair, and the log has the mark of the next start.
+        bank.save_rows().await;
+        bank.stop(2).await;
+        bank.restart(2).await;
+        bank.cluster.stop().await;
+        fs::copy(bank.path(2).join("casty.redb"), &file).unwrap();
+        fs::copy(&file, fixture).unwrap();
+    } else {
+        unpack("level-5/repaired.redb", &file);
+    }
+
+    let recovery = recover([stored.path(0).to_owned()], into.path(0)).await.unwrap();
+    let cluster = alone(recovery.node.as_str(), into.path(0)).await;
+    let accounts = accounts(cluster.node(0)).await;
+    assert_eq!(accounts.ask(id(ACCOUNTS - 1), GetBalance).await, Ok(100));
 }
