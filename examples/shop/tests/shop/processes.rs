@@ -1,4 +1,4 @@
-//! The shop on three processes, which are killed one after the other.
+//! The shop on three processes, which are killed one after the other, and may return with a damaged file.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use casty::cluster::{Client, ClientConfig};
 use casty::prelude::*;
 use futures_util::future::join_all;
+use serde_json::Value;
 use shop::Shop;
 use tokio::sync::watch;
 
@@ -31,6 +32,22 @@ fn transfers(folder: &Path) -> Transfers {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn money_and_seats_add_up_after_each_process_was_killed() {
+    kill_each_process(|_| {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn money_and_seats_add_up_after_each_node_has_repaired_its_damaged_file() {
+    let findings = kill_each_process(|data_dir| {
+        let file = data_dir.join("casty.redb");
+        let mut bytes = std::fs::read(&file).unwrap();
+        bytes[4_096..].fill(7);
+        std::fs::write(file, bytes).unwrap();
+    });
+    assert_eq!(findings.await.iter().filter(|finding| finding["kind"] == "disk_repaired").count(), 3);
+}
+
+/// Kills and restarts each node while customers buy seats, and then audits the shop. Returns the findings of its status.
+async fn kill_each_process(before_restart: impl Fn(&Path)) -> Vec<Value> {
     let folder = tempfile::tempdir().unwrap();
     let mut nodes = Process::cluster(folder.path(), &[]).await;
     let config = ClientConfig::new(nodes.iter().map(|node| &node.address)).cluster_name("shop").tls(Tls::insecure());
@@ -49,8 +66,11 @@ async fn money_and_seats_add_up_after_each_process_was_killed() {
         for number in 0..3 {
             let before = *visits.borrow();
             drop(visits.subscribe().wait_for(|visits| *visits >= before + 8).await);
+            // A repair only starts while the other nodes are current.
+            eventually(async || (nodes[1].report().await["health"]["may_fail"] == 1).then_some(())).await;
             // Dropping a process kills it.
             drop(nodes.remove(0));
+            before_restart(&folder.path().join(format!("node-{number}")));
             let again = Process::start(folder.path(), number, &nodes, &[]).await;
             again.ready().await;
             // After three restarts, none of the client's seeds exists.
@@ -61,4 +81,5 @@ async fn money_and_seats_add_up_after_each_process_was_killed() {
     };
     tokio::join!(visitors, kills);
     assert!(audit(&shop, || transfers(folder.path()), PATIENCE).await.unwrap() > 0);
+    nodes[0].report().await["health"]["findings"].as_array().unwrap().clone()
 }
