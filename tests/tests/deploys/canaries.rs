@@ -188,15 +188,21 @@ async fn the_groups_of_a_node_that_stops_or_crashes_go_to_the_earlier_build() {
     for (gone, crashes) in [(1, false), (2, false), (1, true), (2, true)] {
         let mut rollout = Rollout::start(6).await;
         rollout.replace(0, "v2", broken::program()).await;
+        let mut stopping = None;
         if crashes {
             rollout.cluster.crash(gone);
         } else {
             // The deposits run beside the hand-over.
             let node = rollout.cluster.take(gone);
-            tokio::spawn(async move { node.shutdown().await });
+            stopping = Some(tokio::spawn(async move { node.shutdown().await }));
             sleep(Duration::from_millis(1)).await;
         }
         assert_eq!(rollout.programs().await, ["old"], "{gone} {crashes}");
+
+        // The nodes of the next round have the same names and addresses.
+        if let Some(stopping) = stopping {
+            stopping.await.unwrap();
+        }
     }
 }
 
