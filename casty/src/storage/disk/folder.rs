@@ -181,6 +181,7 @@ impl RealFolder {
         let mut folders = (1_u32..).map(|number| self.path.join(format!("{}{number}", set_aside_prefix(replaced))));
         let to = folders.find(|to| !to.join(FILE).exists()).ok_or(io::ErrorKind::AlreadyExists)?;
         private::create_folder(&to)?;
+        note_outdated(&to)?;
 
         // The file goes last, so a new one never meets the old journal.
         for name in [JOURNAL, MARK, FILE] {

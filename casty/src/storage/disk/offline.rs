@@ -11,6 +11,7 @@ use super::checked::PageChecks;
 use super::copies;
 use super::database::OpenDatabase;
 use super::file::{FILE, StoreFile};
+use super::folder::OUTDATED;
 use super::full_disk::PatientFile;
 use super::lock::FolderLock;
 use super::tables::{self, StoredLog};
@@ -60,7 +61,8 @@ impl OfflineFile {
         let lock = folder.as_deref().map(FolderLock::share).transpose()?.flatten();
         let last_run = folder.as_deref().map(LastRun::of).transpose().map_err(io)?.unwrap_or(LastRun::Closed);
         let (store, identity) = StoreFile::salvage(file, lock)?;
-        let mut synced = !set_aside && last_run != LastRun::Broken;
+        let is_outdated = folder.as_deref().is_some_and(|folder| folder.join(OUTDATED).exists());
+        let mut synced = !set_aside && !is_outdated && last_run != LastRun::Broken;
         let journal = || folder.as_deref().map_or(Ok(Vec::new()), unsynced::read_journal);
         if let Some(mut leftovers) = store.leftovers(last_run, journal)? {
             // The logs are shown as they are, without a doubt.
@@ -71,8 +73,8 @@ impl OfflineFile {
         Ok(Self { store, identity, synced })
     }
 
-    /// Returns whether the file was synced. If not, its machine stopped before the last sync, and the latest writes may be
-    /// missing.
+    /// Returns whether the file was synced. If not, its machine stopped before the last sync or it is an old copy, and the latest
+    /// writes may be missing.
     pub(crate) fn is_synced(&self) -> bool {
         self.synced
     }

@@ -34,7 +34,7 @@ pub struct Inspection {
     pub groups: Vec<InspectedGroup>,
     /// The manifest, if the file is that of a backup of the cluster. `node` is then the node that has written it.
     pub backup: Option<ClusterBackup>,
-    /// Whether the latest writes of the node may be missing, because they were not synced or its journal is damaged.
+    /// Whether the latest writes of the node may be missing, because they were not synced, its journal is damaged, or it is an old copy.
     pub may_lack_writes: bool,
 }
 
@@ -213,7 +213,10 @@ impl fmt::Display for Inspection {
         writeln!(f, "{}: {} of the cluster {cluster:?}", file.display(), label(node))?;
         backup.iter().try_for_each(|backup| writeln!(f, "  {backup}"))?;
         if *may_lack_writes {
-            writeln!(f, "  its latest writes may be missing: they were not synced, or its journal is damaged")?;
+            writeln!(
+                f,
+                "  its latest writes may be missing: they were not synced, its journal is damaged, or it is an old copy"
+            )?;
         }
         let nodes: Vec<_> = nodes.iter().map(|node| label(node).to_string()).collect();
         writeln!(f, "  nodes: {}", nodes.join(", "))?;
