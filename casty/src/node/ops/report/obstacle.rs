@@ -24,7 +24,9 @@ pub(crate) enum RepairObstacle {
     UnusedMachine(GroupId),
     #[error("group {0} has no current majority without it; start the other nodes, and let them catch up")]
     NoMajority(GroupId),
-    #[error("group {0} has no other leader without known damage; if that lasts, take a backup at once")]
+    #[error(
+        "group {0} has no other leader without known damage; if that lasts, keep all data directories, and restore a backup"
+    )]
     NoSoundLeader(GroupId),
     #[error("group {0} is changing its voters or splitting; wait")]
     GroupChanges(GroupId),
