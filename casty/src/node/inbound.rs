@@ -137,7 +137,8 @@ impl Inner {
             (ours, outcome) = self.admission.accept_raft(id);
             self.carry_out(outcome);
         }
-        if ours && !self.has_removed(from) {
+        // The groups of a node that has ended close a moment later. An old copy must not win or cast a vote meanwhile.
+        if ours && !self.has_removed(from) && self.core.readiness().why_ended().is_none() {
             self.core.host().receive(from, body.split_off(size_of::<u64>()));
         }
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::admission::Admission;
-use super::meta::disks::DiskChange;
+use super::meta::disks::{DiskChange, KnownDisks};
 use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use crate::base::{GroupId, Level, NodeKey, line};
@@ -45,6 +45,8 @@ pub(crate) struct Marks {
     proposals: Arc<Proposals>,
     /// `None` if the node keeps its state in memory.
     folder: Option<DataFolder>,
+    /// The marks that this node had stored at its start. It applies them only after an election, which an old copy must not decide.
+    stored: KnownDisks,
 }
 
 /// Returns whether the nodes of a cluster have marks. A node that is alone has nobody who could check them.
@@ -61,14 +63,19 @@ impl Marks {
     ) -> Arc<Self> {
         // A copy from before this start must be noticed, however soon the node stops again.
         let has_level = core.stores().level().is_some_and(|(level, _)| level >= Level::MARKS);
-        core.readiness().set_awaits_mark(folder.is_some() && has_level && admission.record.continues());
-        Arc::new(Self { core, admission, proposals, folder })
+        let continues = folder.is_some() && has_level && admission.record.continues();
+        core.readiness().set_awaits_mark(continues);
+
+        // If the log cannot be read, the meta group reports that when it opens.
+        let log = continues.then(|| core.stores().log(GroupId::META).ok()).flatten();
+        let stored = log.and_then(|log| KnownDisks::read_marks(&*log).ok()).unwrap_or_default();
+        Arc::new(Self { core, admission, proposals, folder, stored })
     }
 
     /// Tells a peer the highest mark that the cluster has had of it.
     pub(crate) fn greet(&self, peer: NodeKey) {
-        let known = self.core.links().cluster_id().zip(self.core.disks().borrow().mark_of(peer));
-        if let Some((cluster_id, mark)) = known
+        let highest = self.core.disks().borrow().mark_of(peer).max(self.stored.mark_of(peer));
+        if let Some((cluster_id, mark)) = self.core.links().cluster_id().zip(highest)
             && self.core.links().supports(peer, Capability::Marks)
         {
             self.core.links().control(peer, &ControlMessage::KnownMark { cluster_id, mark });

@@ -237,6 +237,32 @@ async fn a_reverted_node_elects_nobody_who_lacks_acknowledged_writes() {
     bank.check_copy_of(1).await;
 }
 
+/// Node 2 applies nothing after its restart until the meta group has a leader, and only the reverted node could elect one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_has_just_restarted_refuses_a_reverted_node_and_a_recovery_does_not_count_on_it() {
+    let mut bank = Bank::start(|config| config).await;
+    let (old, snapshot) = (bank.key(1), Folders::new(1));
+    bank.stop(1).await;
+    copy_folder(bank.path(1), snapshot.path(0));
+    bank.restart(1).await;
+    bank.cluster.quiet().await;
+    bank.stop(2).await;
+    bank.deposit_to_all(0, 5).await;
+    bank.cluster.stop().await;
+    copy_folder(snapshot.path(0), bank.path(1));
+
+    bank.cluster.begin_restart(&bank.folders, [2, 1]).await;
+    assert_eq!(timeout(DEADLINE, bank.cluster.node(1).ended()).await, Ok(NotReady::StoreFailed));
+    bank.cluster.stop().await;
+    let into = Folders::new(1);
+    let recovery = recover([1, 2].map(|number| bank.path(number).to_owned()), into.path(0)).await.unwrap();
+    assert!(recovery.groups.iter().all(|group| !group.complete), "{recovery}");
+
+    bank.cluster.start_again(&bank.folders, [2, 0]).await;
+    bank.supervise_until_replaced(&[(1, old)]).await;
+    bank.check_copy_of(1).await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_self_repair_the_status_names_the_node_and_counts_it_as_lost() {
     let mut bank = Bank::start(|config| config.self_repair(false)).await;
@@ -295,9 +321,9 @@ async fn three_damaged_nodes_keep_their_files_and_serve() {
     }
     bank.cluster.start_again(&bank.folders, 0..3).await;
 
-    for number in 0..3 {
+    for (number, key) in keys.into_iter().enumerate() {
         bank.reports_damage(0, &format!("node-{}", number + 1), "no other leader without known damage").await;
-        assert_eq!((bank.key(number), bank.set_aside(number)), (keys[number], Vec::new()));
+        assert_eq!((bank.key(number), bank.set_aside(number)), (key, Vec::new()));
     }
     let accounts = accounts(bank.cluster.node(0)).await;
     assert_eq!(accounts.ask(id(0), GetBalance).await, Ok(100));

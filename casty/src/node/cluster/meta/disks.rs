@@ -7,13 +7,18 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use super::{Stay, Topology, Verdict};
-use crate::base::{NodeId, NodeKey};
+use super::{Command, Decisions, Stay, Topology, Verdict};
+use crate::base::{BoxError, NodeId, NodeKey};
+use crate::codec::decode;
+use crate::storage::{LogStore, Payload};
 
 /// How often a node may repair itself in a week. A disk that needs more has to be replaced.
 const WEEKLY_REPAIRS_MAX: usize = 2;
 
 const WEEK_MS: u64 = 7 * 86_400_000;
+
+/// How much of a log is read at a time.
+const READ_BYTES: u64 = 1 << 20;
 
 /// Publishes the state on this node.
 pub(crate) type PublishedDisks = watch::Sender<Arc<KnownDisks>>;
@@ -34,8 +39,8 @@ pub(crate) struct PermittedRepair {
     pub(crate) replaced: NodeKey,
     pub(crate) time_ms: u64,
     pub(crate) stage: RepairStage,
-    /// The nodes that share a group with it. They have the copies on which the repair relies.
-    peers: Vec<NodeKey>,
+    /// The nodes that have to stay, because the repair relies on their copies.
+    relies_on: Vec<NodeKey>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,7 +49,7 @@ pub(crate) enum RepairStage {
     Open,
     /// All its groups have continued without it, and lost nothing. Its files may be deleted.
     Copied,
-    /// The cluster has lost a peer meanwhile, so the files may have the last copy of some writes.
+    /// The cluster has given up the node or one of its peers, so the files may have the last copy of some writes.
     Disturbed,
 }
 
@@ -57,6 +62,40 @@ pub(crate) enum DiskChange {
 }
 
 impl KnownDisks {
+    /// Returns the marks in a stored replica of the meta group, including those that it has not applied.
+    ///
+    /// A node syncs its mark before it proposes it, so even an entry that is never committed proves that mark.
+    pub(crate) fn read_marks(log: &dyn LogStore) -> Result<Self, BoxError> {
+        let snapshot = log.snapshots().map(|store| store.load()).transpose()?.flatten();
+        let (mut known, mut next) = match snapshot {
+            Some((snapshot, _)) => {
+                (Arc::unwrap_or_clone(Decisions::decode(&snapshot.head)?.disks), snapshot.through.index + 1)
+            }
+            None => (Self::default(), 0),
+        };
+
+        let end = log.bounds()?.last.map_or(0, |last| last.index + 1);
+        while next < end {
+            let entries = log.read(next..end, READ_BYTES)?;
+            next = entries.last().map_or(end, |last| last.at.index + 1);
+            for entry in entries {
+                if let Payload::Command(command) = entry.payload
+                    && let Ok(Command::Disk(DiskChange::Mark { node, mark })) = decode(&command)
+                {
+                    known.raise_mark(node, mark);
+                }
+            }
+        }
+        Ok(known)
+    }
+
+    /// Returns the highest mark of the node afterwards.
+    fn raise_mark(&mut self, node: NodeKey, mark: u64) -> u64 {
+        let highest = self.marks.entry(node).or_default();
+        *highest = mark.max(*highest);
+        *highest
+    }
+
     /// Returns the highest mark that a node has proposed.
     pub(crate) fn mark_of(&self, node: NodeKey) -> Option<u64> {
         self.marks.get(&node).copied()
@@ -86,9 +125,11 @@ impl KnownDisks {
             // The node will be admitted soon, or is told that it was removed.
             DiskChange::Mark { node, .. } if !topology.nodes().contains_key(&node) => Verdict::Again,
             DiskChange::Mark { node, mark } => {
-                let highest = self.marks.entry(node).or_default();
-                *highest = mark.max(*highest);
-                if *highest == mark { Verdict::Agreed } else { Verdict::Overtaken }
+                if self.raise_mark(node, mark) == mark {
+                    Verdict::Agreed
+                } else {
+                    Verdict::Overtaken
+                }
             }
             DiskChange::Repair { id, replaced, time_ms } => self.permit(id, replaced, time_ms, topology),
         }
@@ -107,16 +148,9 @@ impl KnownDisks {
             return Verdict::Agreed;
         }
 
-        let shares_a_group = |peer: NodeKey| topology.placements().values().any(|at| at.has(replaced) && at.has(peer));
-        let mut peers = Vec::new();
-        for (&peer, entry) in topology.nodes() {
-            if peer != replaced && entry.stay == Stay::Stays && shares_a_group(peer) {
-                peers.push(peer);
-            }
-        }
-
         self.repairs.retain(|it| it.stage == RepairStage::Open || time_ms.saturating_sub(it.time_ms) < WEEK_MS);
-        self.repairs.push(PermittedRepair { id, replaced, time_ms, stage: RepairStage::Open, peers });
+        let relies_on = sources_of_repair(&id, replaced, topology);
+        self.repairs.push(PermittedRepair { id, replaced, time_ms, stage: RepairStage::Open, relies_on });
         self.follow(topology);
         Verdict::Agreed
     }
@@ -135,17 +169,38 @@ impl KnownDisks {
             if !topology.nodes().contains_key(&repair.replaced) && !topology.needs(repair.replaced) {
                 // A group only loses committed entries if an operator gives up some of its voters.
                 repair.stage =
-                    if repair.peers.iter().all(stays) { RepairStage::Copied } else { RepairStage::Disturbed };
+                    if repair.relies_on.iter().all(stays) { RepairStage::Copied } else { RepairStage::Disturbed };
             }
         }
     }
+}
+
+/// Returns the nodes that have all data of an incarnation.
+fn sources_of_repair(id: &NodeId, replaced: NodeKey, topology: &Topology) -> Vec<NodeKey> {
+    // The recovery of a group gives a node up by admitting a later incarnation that leaves. The group may then lack writes that
+    // only the old files have.
+    let is_given_up = match topology.nodes().get(&replaced) {
+        Some(entry) => entry.stay == Stay::Leaves,
+        None => topology.last_incarnation(id).is_none_or(|last| NodeKey::new(id, last) != replaced),
+    };
+    if is_given_up {
+        return vec![replaced];
+    }
+
+    let shares_a_group = |peer: NodeKey| topology.placements().values().any(|at| at.has(replaced) && at.has(peer));
+    let mut peers = Vec::new();
+    for (&peer, entry) in topology.nodes() {
+        if peer != replaced && entry.stay == Stay::Stays && shares_a_group(peer) {
+            peers.push(peer);
+        }
+    }
+    peers
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::topology::tests::{founded, key, member};
     use super::*;
-    use crate::node::cluster::meta::Command;
 
     struct Cluster {
         disks: KnownDisks,
@@ -228,6 +283,23 @@ mod tests {
         assert!(!cluster.permits("a", 7, WEEK_MS + 4));
         assert!(cluster.permits("a", 7, WEEK_MS + 5));
         assert_eq!(cluster.stages(), [RepairStage::Copied, RepairStage::Open], "the oldest one is forgotten");
+    }
+
+    #[test]
+    fn the_files_of_a_removed_node_are_kept_only_if_a_recovery_has_given_it_up() {
+        for (last, stage) in [(5, RepairStage::Copied), (6, RepairStage::Disturbed)] {
+            let mut cluster = Cluster::new();
+            cluster.decide(Command::Admit(member("a", last)));
+            cluster.decide(Command::Leave { node: key("a", last) });
+            for (group, at) in cluster.topology.placements().clone() {
+                cluster.decide(Command::Place { group, epoch: at.epoch, replicas: vec![key("b", 5)] });
+            }
+            cluster.settle();
+            cluster.decide(Command::Remove { node: key("a", last) });
+
+            assert!(cluster.permits("a", 5, 0));
+            assert_eq!(cluster.stages(), [stage]);
+        }
     }
 
     #[test]

@@ -212,7 +212,7 @@ impl SelfRepair {
             if repair.stage == RepairStage::Disturbed {
                 tracing::warn!(
                     incarnation = %label(&replaced),
-                    "the cluster lost another node while this one repaired itself, so it keeps its damaged files; delete \
+                    "the cluster has given up a node, so the damaged files of this one may have the last copy of some writes; delete \
                      `casty.redb.given-up-repair-*` in its data directory when you no longer need them"
                 );
                 continue;
