@@ -35,7 +35,7 @@ const REPAIR_LIMIT: Duration = Duration::from_secs(40);
 /// How often the supervisor looks at the process and its directory.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
 
-/// What happens to the data of a stopped node.
+/// A fault applied to a stopped node's data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DiskFault {
     FlippedBits,

@@ -378,7 +378,8 @@ mod tests {
             }
         }
 
-        let (mut state, counted) = (state(), Counted(Arc::default()));
+        let mut state = state();
+        let counted = Counted(Arc::default());
         metrics::with_local_recorder(&counted, || state.report_rejections("shop", GroupId(1)));
         apply(&mut state, &[write(1, 0, b"x"), write(3, 1, b"y")]);
         apply(&mut state, &[write(1, 2, b"z"), write(2, 3, b"z")]);

@@ -305,7 +305,8 @@ mod tests {
 
     #[test]
     fn a_peer_with_a_lower_bump_is_dialled_at_its_new_address_once_its_earlier_process_is_down() {
-        let (mut table, now) = (table(), Instant::now());
+        let mut table = table();
+        let now = Instant::now();
         let earlier = Member { bump: 9, ..member("a", 1) };
         let reverted = Member { addr: "127.0.0.1:2".to_owned(), ..member("a", 1) };
         table.set_alive(&[me(), earlier.clone()]);

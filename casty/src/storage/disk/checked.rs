@@ -72,9 +72,9 @@ impl CheckedFile {
         read.map_err(|why| checked.fail(format!("its header cannot be read: {why}")))?;
         checked.known.lock().set_hash(0, Some(hash_block(0, &header)));
 
-        match LastCommit::of(&header, length).filter(|_| !checked.checks.checks_whole_file) {
-            Some(commit) => checked.add_roots(commit),
-            None => checked.is_checked_by_redb.store(true, Ordering::Relaxed),
+        match LastCommit::of(&header, length) {
+            Some(commit) if !checked.checks.checks_whole_file => checked.add_roots(commit),
+            _ => checked.is_checked_by_redb.store(true, Ordering::Relaxed),
         }
         Ok(checked)
     }
@@ -131,7 +131,8 @@ impl CheckedFile {
             return Ok(());
         }
 
-        let (mut block, mut rest) = (block_at(offset), bytes);
+        let mut block = block_at(offset);
+        let mut rest = bytes;
         while !rest.is_empty() {
             let page = self.known.lock().page_at(block);
             let blocks = page.map_or(1, |page| page.blocks().len());
@@ -184,7 +185,8 @@ impl CheckedFile {
 
     /// Checks the next pages of a scrub, until they have `bytes_min`. Returns whether more follow, or the damage.
     pub(super) fn scrub(&self, bytes_min: usize) -> Result<bool, String> {
-        let (mut buffer, mut bytes) = (Vec::new(), 0);
+        let mut buffer = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_min {
             let Some(pages) = self.known.lock().take_due(bytes_min - bytes) else { return Ok(false) };
             let Some(start) = pages.first().map(offset_of) else { continue };

@@ -37,7 +37,7 @@ pub(super) trait NoteFolder: Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
 }
 
-/// What is known about the damage of a file.
+/// Records the damage found in a file.
 pub(super) struct KnownDamage {
     /// Locked while a note changes, so that `why` never waits for the disk.
     folder: Mutex<Box<dyn NoteFolder>>,

@@ -44,7 +44,7 @@ enum BlockState {
     Undefined,
 }
 
-/// What a page must contain. A page of hashed blocks is checked block by block.
+/// The expected content of a page. A page of hashed blocks is checked block by block.
 #[derive(Clone, Copy)]
 pub(super) enum ExpectedPage {
     Linked { link: PageLink, are_links_known: bool },

@@ -50,7 +50,7 @@ impl DiskLie {
     ];
 }
 
-/// What a page returns instead of its content.
+/// A fault that replaces the content of a page.
 #[derive(Clone, Debug)]
 enum WrongPage {
     Bytes(Vec<u8>),

@@ -1,4 +1,4 @@
-//! What casty knows of the file format of redb: where the checksum of each page is, and which bytes it covers.
+//! Parses redb's file format to find where the checksum of each page is and which bytes it covers.
 //!
 //! redb verifies these checksums only in an exclusive walk of the whole file, and has no API for single pages. No other module
 //! knows the format. The minor version of redb is pinned, and the test below fails if the format changes.
@@ -50,7 +50,7 @@ pub(super) struct RegionSizes {
     data_blocks: u64,
 }
 
-/// What a parent says of a page.
+/// A parent's reference to a child page.
 #[derive(Clone, Copy)]
 pub(super) struct PageLink {
     pub(super) first_block: usize,

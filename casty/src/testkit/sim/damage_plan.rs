@@ -1,4 +1,4 @@
-//! What happens to the disks in a run whose disks lie.
+//! Plans the disk faults of a run with lying disks.
 
 use super::sim::Sim;
 

@@ -44,7 +44,7 @@ async fn say(rooms: &Entities<Room>, lines: Range<u64>) {
     rooms.entity("lobby").say(lines).timeout(DEADLINE).await.unwrap();
 }
 
-/// What a browser keeps of the lobby.
+/// A browser's copy of the lobby.
 #[derive(Clone, Default)]
 struct Reader {
     cursor: Cursor,

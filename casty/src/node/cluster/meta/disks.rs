@@ -1,5 +1,5 @@
-//! What the cluster knows about the data directories of its nodes: their [marks](crate::node::cluster::marks), and the
-//! repairs that it has permitted. It is no part of the topology, so a mark wakes no planner. Level 5.
+//! Tracks each node's [mark](crate::node::cluster::marks) and the repairs that the cluster has permitted.
+//! This state isn't part of the topology, so a mark wakes no planner. Level 5.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

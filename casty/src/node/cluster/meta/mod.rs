@@ -544,7 +544,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_has_the_marks_and_the_repairs_and_a_restart_withdraws_an_open_one() {
-        let (mut source, mut copy) = (meta(), meta());
+        let mut source = meta();
+        let mut copy = meta();
         source.topology.set_level(Level::of(Level::MARKS));
         let node = NodeKey::new(&"a".into(), 1);
         apply(&mut source, &Command::Disk(disks::DiskChange::Mark { node, mark: 7 }));

@@ -155,7 +155,10 @@ impl SelfRepair {
             return None;
         };
         // A node that is not admitted, or has ended, knows too little about the cluster.
-        let topology = self.core.topology_if_admitted().filter(|_| !self.core.readiness().stops())?;
+        let topology = self.core.topology_if_admitted()?;
+        if self.core.readiness().stops() {
+            return None;
+        }
 
         let answer = match obstacle {
             Some(reason) => RepairAnswer::Refused { reason },

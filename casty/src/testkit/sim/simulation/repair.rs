@@ -38,7 +38,7 @@ const REPAIR_MAX: Duration = Duration::from_secs(30);
 /// How often redb checks the files of lying disks, in milliseconds.
 const VERDICT_PERIOD_MS: u128 = 250;
 
-/// What can be seen of a repair from outside. Each of its steps changes this.
+/// The observable state of a repair, which changes with each step.
 #[derive(PartialEq, Eq)]
 struct RepairProgress {
     has_note: bool,

@@ -106,7 +106,7 @@ impl Standing {
 
     /// Returns the leader, if it has answered itself.
     pub(super) fn confirmed_leader(&self) -> Option<NodeKey> {
-        self.leader.filter(|_| self.is_confirmed)
+        if self.is_confirmed { self.leader } else { None }
     }
 
     pub(super) fn changes_voters(&self) -> bool {
