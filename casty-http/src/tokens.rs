@@ -150,7 +150,11 @@ fn parse<R: Roles>(path: &Path, content: &[u8]) -> Result<Holders<R>, FileError>
         holders.insert(TokenHash::of(&token.secret), Holder { name: token.name.into(), role: R::named(token.role) });
     }
     if holders.is_empty() {
-        tracing::warn!(file = %label(&path.display()), "a token file has no tokens, so it admits nobody");
+        tracing::warn!(
+            target: "casty_http::tokens",
+            file = %label(&path.display()),
+            "a token file has no tokens, so it admits nobody"
+        );
     }
     Ok(Arc::new(holders))
 }

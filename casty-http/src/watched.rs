@@ -107,10 +107,18 @@ impl<T: Clone + 'static, const N: usize> Watched<T, N> {
                 match contents.as_ref().map_err(Clone::clone).and_then(|contents| (self.parse)(&self.paths, contents)) {
                     Ok(value) => {
                         last.value = value;
-                        tracing::info!(files = %line(&format_args!("{:?}", self.paths)), "read changed files");
+                        tracing::info!(
+                            target: "casty_http::watched",
+                            files = %line(&format_args!("{:?}", self.paths)),
+                            "read changed files"
+                        );
                     }
                     Err(error) => {
-                        tracing::error!(error = %line(&error), "ignored a changed file; its earlier content stays in use")
+                        tracing::error!(
+                            target: "casty_http::watched",
+                            error = %line(&error),
+                            "ignored a changed file; its earlier content stays in use"
+                        )
                     }
                 }
                 last.contents = contents;

@@ -110,8 +110,20 @@ impl Request {
     }
 
     pub(super) fn log(&self, path: &str) {
-        tracing::info!(operator = %label(&self.operator), path = %label(&path), arguments = %line(&self.detail()), "an operator has made a request");
-        tracing::debug!(operator = %label(&self.operator), path = %label(&path), arguments = %line(&self.in_full()), "the request has these arguments");
+        tracing::info!(
+            target: "casty_http::admin::audit",
+            operator = %label(&self.operator),
+            path = %label(&path),
+            arguments = %line(&self.detail()),
+            "an operator has made a request"
+        );
+        tracing::debug!(
+            target: "casty_http::admin::audit",
+            operator = %label(&self.operator),
+            path = %label(&path),
+            arguments = %line(&self.in_full()),
+            "the request has these arguments"
+        );
     }
 
     /// Returns whether the request gets an entry.
@@ -200,6 +212,7 @@ impl Request {
         // Without an entry, only the log can say which entity it was.
         let arguments = if entry.is_some() { self.detail() } else { self.in_full() };
         tracing::warn!(
+            target: "casty_http::admin::audit",
             operator = %label(&self.operator),
             action = %label(&self.action),
             arguments = %line(&arguments),
@@ -280,7 +293,13 @@ impl Audit {
     pub(super) async fn end_as(&self, outcome: AuditOutcome) {
         let Some(change) = self.change.lock().take() else { return };
         if let Err(error) = change.end(outcome).await {
-            tracing::warn!(entry = %label(&number(self.entry)), outcome = %label(&format!("{outcome:?}")), error = %line(&error), "cannot record the outcome of a change");
+            tracing::warn!(
+                target: "casty_http::admin::audit",
+                entry = %label(&number(self.entry)),
+                outcome = %label(&format!("{outcome:?}")),
+                error = %line(&error),
+                "cannot record the outcome of a change"
+            );
         }
     }
 }

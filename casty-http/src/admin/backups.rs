@@ -121,7 +121,12 @@ impl Begun {
         self.of.log_removal(self.of.uncopied().remove_old(&self.path, NonZeroUsize::MIN));
         let path = self.of.folder.path().join(&self.name);
         if let Err(error) = fs::rename(&self.path, &path) {
-            tracing::warn!(folder = %line(&path.display()), error = %line(&error), "cannot keep a copied backup on this node");
+            tracing::warn!(
+                target: "casty_http::admin::backups",
+                folder = %line(&path.display()),
+                error = %line(&error),
+                "cannot keep a copied backup on this node"
+            );
         }
         self.of.count(monitor, &path, backup);
     }
@@ -130,7 +135,7 @@ impl Begun {
     pub(super) fn note_failed_copy(&self, monitor: &Monitor, why: &io::Error) {
         let cause =
             format!("the backup {} has no verified copy: {why}; see the output of `casty backup --into`", self.name);
-        tracing::error!(error = %line(&cause), "a backup has failed");
+        tracing::error!(target: "casty_http::admin::backups", error = %line(&cause), "a backup has failed");
         self.of.log_removal(self.of.uncopied().remove_old(&self.path, NonZeroUsize::MIN));
         let mut failed = self.progress.borrow().clone();
         failed.end(Err(cause.clone()));
@@ -233,7 +238,7 @@ impl Backups {
                     backup = Err(line(&error).to_string());
                 }
                 if let Err(error) = &backup {
-                    tracing::error!(error = %line(error), "a backup has failed");
+                    tracing::error!(target: "casty_http::admin::backups", error = %line(error), "a backup has failed");
                     // This removes only an empty folder.
                     drop(fs::remove_dir(&path));
                 }
@@ -278,7 +283,12 @@ impl Backups {
 
     fn log_removal(&self, removal: io::Result<()>) {
         if let Err(error) = removal {
-            tracing::error!(folder = %line(&self.folder.path().display()), error = %line(&error), "cannot remove old backups");
+            tracing::error!(
+                target: "casty_http::admin::backups",
+                folder = %line(&self.folder.path().display()),
+                error = %line(&error),
+                "cannot remove old backups"
+            );
         }
     }
 }

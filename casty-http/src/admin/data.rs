@@ -250,6 +250,7 @@ impl Change {
         if is_certain || matches!(deleted, Err(MonitorError::Unknown(_))) {
             self.audit.note(&entity_type, &id, &[], is_certain);
             tracing::warn!(
+                target: "casty_http::admin::data",
                 operator = %label(&self.operator),
                 entity_type = %label(&entity_type),
                 entity = %label(&self.audit.id(&id)),

@@ -31,7 +31,12 @@ impl Erase {
             return Ok(with_versions(json!({ "remains": remains }), &change.monitor).await);
         }
         change.lines_of(&r#type)?;
-        tracing::warn!(operator = %label(&change.operator), entity_type = %label(&r#type), "an operator erases an entity");
+        tracing::warn!(
+            target: "casty_http::admin::erase",
+            operator = %label(&change.operator),
+            entity_type = %label(&r#type),
+            "an operator erases an entity"
+        );
         let remains = change.monitor.erase(&r#type, &id, &texts).await?;
         if !remains.is_empty() {
             change.audit.end_as(AuditOutcome::Partial).await;

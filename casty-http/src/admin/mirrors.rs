@@ -101,6 +101,7 @@ impl OfMirror {
         let result = find(&monitor, &config, &self.name).await?.copy().await;
         // An order that fails may have reached some groups.
         tracing::warn!(
+            target: "casty_http::admin::mirrors",
             operator = %label(&operator),
             mirror = %label(&self.name),
             is_certain = result.is_ok(),
@@ -112,6 +113,7 @@ impl OfMirror {
     async fn retire(self, monitor: Monitor, config: Arc<Config>, operator: Arc<str>) -> Result<(), Problem> {
         let result = find(&monitor, &config, &self.name).await?.retire().await;
         tracing::warn!(
+            target: "casty_http::admin::mirrors",
             operator = %label(&operator),
             mirror = %label(&self.name),
             is_certain = result.is_ok(),

@@ -66,7 +66,11 @@ pub(super) fn streamed(
     spawn_blocking(move || {
         let mut out = BufWriter::with_capacity(OUTPUT_PART_BYTES, Output(sender));
         if let Err(error) = write(&mut out).and_then(|()| out.flush()) {
-            tracing::warn!(error = %line(&error), "cannot finish an answer to an operator");
+            tracing::warn!(
+                target: "casty_http::admin::output",
+                error = %line(&error),
+                "cannot finish an answer to an operator"
+            );
         }
     });
     of_parts(head, content_type, stream::poll_fn(move |cx| parts.poll_recv(cx)))

@@ -168,7 +168,13 @@ impl Change {
             let undo = runtime.block_on(self.monitor.undo_point(&of.r#type, changing.clone()))?;
             // If the operator has gone, nothing is changed.
             tell(out, &json!({ "undo": undo.point() }))?;
-            tracing::warn!(operator = %label(&self.operator), point = %label(&source), undo = %line(&undo.point()), "an operator puts entities back");
+            tracing::warn!(
+                target: "casty_http::admin::put_back",
+                operator = %label(&self.operator),
+                point = %label(&source),
+                undo = %line(&undo.point()),
+                "an operator puts entities back"
+            );
             let mut tell_skipped = |seen| {
                 if let Seen::Skipped { id, is_partial } = seen {
                     changed -= 1;

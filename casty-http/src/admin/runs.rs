@@ -191,6 +191,7 @@ async fn cancel(
     if matches!(cancelled, Ok(_) | Err(MonitorError::Unknown(_))) {
         note(audit, name, cancelled.as_ref().ok());
         tracing::warn!(
+            target: "casty_http::admin::runs",
             operator = %label(&operator),
             entity_type = %label(&name.entity_type),
             entity = %label(&audit.id(&name.id)),
@@ -216,6 +217,7 @@ impl Skip {
         if matches!(skipped, Ok(_) | Err(MonitorError::Unknown(_))) {
             note(&audit, &name, skipped.as_ref().ok());
             tracing::warn!(
+                target: "casty_http::admin::runs",
                 operator = %label(&operator),
                 entity_type = %label(&name.entity_type),
                 entity = %label(&audit.id(&name.id)),

@@ -200,6 +200,7 @@ impl Repair {
         let target = stuck.target_type.as_ref().zip(stuck.target_id.as_ref()).map(|(of, id)| format!("{of}/{id}"));
         // This line keeps its ids, because it is the only copy of the dropped message.
         tracing::warn!(
+            target: "casty_http::admin::stuck",
             operator = %label(&self.operator),
             key = %label(&stuck.key),
             entity_type = %label(&stuck.entity_type),

@@ -21,7 +21,11 @@ impl Origins {
         match spelled_by_browsers(origin) {
             Some(origin) => self.0.push(origin),
             None => {
-                tracing::error!(origin = %label(&origin), "an origin is invalid and admits no page; write it like `https://shop.example.org`")
+                tracing::error!(
+                    target: "casty_http::api::cors",
+                    origin = %label(&origin),
+                    "an origin is invalid and admits no page; write it like `https://shop.example.org`"
+                )
             }
         }
     }

@@ -141,7 +141,11 @@ impl Api {
         if let Some(route) =
             self.0.routes.values().flatten().filter(has_type).find(|route| route.error_status.is_none())
         {
-            tracing::warn!(route = %line(&format_args!("{route:?}")), "a route was added before the status of its error; call `error_status` first");
+            tracing::warn!(
+                target: "casty_http::api",
+                route = %line(&format_args!("{route:?}")),
+                "a route was added before the status of its error; call `error_status` first"
+            );
         }
         let status = move |error: &dyn Any| error.downcast_ref().map(status);
         self.change().statuses.insert(TypeId::of::<E>(), Arc::new(status));
@@ -154,7 +158,12 @@ impl Api {
         self.change().names_callers |= !route.callers.is_empty();
         let errors = RouteError::all(&route);
         for error in &errors {
-            tracing::error!(route = %line(&format_args!("{route:?}")), "{}", line(&error.fault));
+            tracing::error!(
+                target: "casty_http::api",
+                route = %line(&format_args!("{route:?}")),
+                "{}",
+                line(&error.fault)
+            );
         }
         // With any other fault, some requests may work, so the route stays.
         let is_refused = errors.iter().any(|error| error.fault == Fault::Value);
@@ -165,7 +174,11 @@ impl Api {
         let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
         let has_path = |other: &Route| other.name == route.name && other.has_run() == route.has_run();
         if let Some(at) = routes.iter().position(|other| has_path(other) && other.method() == route.method()) {
-            tracing::warn!(route = %line(&format_args!("{route:?}")), "a route has replaced an earlier one; give each its own name");
+            tracing::warn!(
+                target: "casty_http::api",
+                route = %line(&format_args!("{route:?}")),
+                "a route has replaced an earlier one; give each its own name"
+            );
             routes.remove(at);
         }
         routes.push(Arc::new(route));
@@ -431,6 +444,7 @@ fn span(head: &Parts, target: Option<&Target>) -> Span {
         _ => None,
     };
     tracing::info_span!(
+        target: "casty_http::api",
         "request",
         otel.kind = "server",
         method = %label(&head.method),

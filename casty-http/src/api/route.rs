@@ -278,9 +278,19 @@ impl Route {
         let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_PERIOD) {
             *logged_at = Some(Instant::now());
-            tracing::warn!(route = %line(&format_args!("{self:?}")), error = %line(error), "a call over HTTP failed");
+            tracing::warn!(
+                target: "casty_http::api::route",
+                route = %line(&format_args!("{self:?}")),
+                error = %line(error),
+                "a call over HTTP failed"
+            );
         } else {
-            tracing::debug!(route = %line(&format_args!("{self:?}")), error = %line(error), "a call over HTTP failed");
+            tracing::debug!(
+                target: "casty_http::api::route",
+                route = %line(&format_args!("{self:?}")),
+                error = %line(error),
+                "a call over HTTP failed"
+            );
         }
     }
 }

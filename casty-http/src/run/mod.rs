@@ -194,7 +194,7 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
         biased;
         why = app.node.ended() => Err(why.into()),
         () = signals.next() => {
-            tracing::info!("shutting down; signal again to stop at once");
+            tracing::info!(target: "casty_http::run", "shutting down; signal again to stop at once");
             Ok(())
         }
         Err(error) = process.operate(admin_server, setup) => Err(error),
@@ -273,7 +273,10 @@ impl Process {
         match admin_server {
             Some(server) => self.open_admin(server.report_to(app.node.monitor()))?,
             None => {
-                tracing::info!("there are no probes, metrics or console; set `http.admin` or CASTY_HTTP_ADMIN for them")
+                tracing::info!(
+                    target: "casty_http::run",
+                    "there are no probes, metrics or console; set `http.admin` or CASTY_HTTP_ADMIN for them"
+                )
             }
         }
         systemd::wait_until_ready(&app.node).await?;
@@ -288,16 +291,23 @@ impl Process {
         self.is_ready = true;
         app.admin.set_ready(true);
         systemd::announce(Phase::Ready);
-        tracing::info!("ready");
+        tracing::info!(target: "casty_http::run", "ready");
         asked.await;
-        tracing::info!("an operator has asked this node to leave the cluster");
+        tracing::info!(target: "casty_http::run", "an operator has asked this node to leave the cluster");
         systemd::announce(Phase::Leaving);
         self.withdraw(true).await;
         Self::finish_api(&mut self.api, app.node.hand_over()).await;
         while let Err(error) = app.node.leave().await {
-            tracing::error!(error = %line(&error), "cannot leave the cluster yet; trying again");
+            tracing::error!(
+                target: "casty_http::run",
+                error = %line(&error),
+                "cannot leave the cluster yet; trying again"
+            );
         }
-        tracing::info!("this node has left the cluster; stop its process for good, because a restart would join again");
+        tracing::info!(
+            target: "casty_http::run",
+            "this node has left the cluster; stop its process for good, because a restart would join again"
+        );
         systemd::announce(Phase::Left);
         std::future::pending().await
     }
@@ -305,7 +315,7 @@ impl Process {
     fn open_admin(&mut self, server: Server) -> Result<(), BoxError> {
         let server = server.connections_max(open_files::share_of_server().min(ADMIN_CONNECTIONS_MAX));
         let (admin, address) = (self.app.admin.clone(), server.local_addr());
-        tracing::info!(%address, "listening for operators");
+        tracing::info!(target: "casty_http::run", %address, "listening for operators");
         if self.http.tokens_file.is_none() && std::io::stderr().is_terminal() {
             let random: [u8; 16] = generate(&SystemRandom::new())
                 .map_err(|_| "cannot create a token: there are no random numbers")?
@@ -332,14 +342,20 @@ impl Process {
                 if let Some(connections) = self.http.connections_max {
                     server = server.connections_max(connections.get());
                 }
-                tracing::info!(address = %server.local_addr(), "listening for calls");
+                tracing::info!(target: "casty_http::run", address = %server.local_addr(), "listening for calls");
                 self.api = Some(Listening::start(server, serve));
             }
             (Some(_), None) => {
-                tracing::warn!("`http.api` is set, but the program has no service; call `App::serve` in its setup")
+                tracing::warn!(
+                    target: "casty_http::run",
+                    "`http.api` is set, but the program has no service; call `App::serve` in its setup"
+                )
             }
             (None, Some(_)) => {
-                tracing::info!("this node takes no calls over HTTP; set `http.api` or CASTY_HTTP_API for them")
+                tracing::info!(
+                    target: "casty_http::run",
+                    "this node takes no calls over HTTP; set `http.api` or CASTY_HTTP_API for them"
+                )
             }
             (None, None) => {}
         }

@@ -41,6 +41,7 @@ pub(super) fn survive_hangups() -> io::Result<()> {
     tokio::spawn(async move {
         while hangups.recv().await.is_some() {
             tracing::info!(
+                target: "casty_http::run::signals",
                 "the node ignores SIGHUP; it reads changed tokens and certificates by itself, and its settings only at a start"
             );
         }

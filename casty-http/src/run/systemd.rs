@@ -94,6 +94,6 @@ pub(super) fn start_heartbeats() {
 fn send(message: &str) {
     #[cfg(unix)]
     if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Custom(message)]) {
-        tracing::warn!(error = %line(&error), "cannot notify systemd");
+        tracing::warn!(target: "casty_http::run::systemd", error = %line(&error), "cannot notify systemd");
     }
 }

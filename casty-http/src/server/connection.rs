@@ -59,7 +59,13 @@ pub(super) async fn serve(
         None => Box::new(socket),
         Some(tls) => match timeout(HEAD_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|late| Err(late.into())) {
             Ok(stream) => Box::new(stream),
-            Err(error) => return tracing::debug!(error = %line(&error), "a TLS handshake failed"),
+            Err(error) => {
+                return tracing::debug!(
+                    target: "casty_http::server::connection",
+                    error = %line(&error),
+                    "a TLS handshake failed"
+                );
+            }
         },
     };
     serve_io(io, activity, requests, Stopping(Arc::new(stop))).await;
@@ -147,7 +153,13 @@ async fn until_deadline(
     let mut timer = pin!(sleep(HEAD_TIMEOUT));
     poll_fn(|cx| {
         if let Poll::Ready(ended) = connection.as_mut().poll(cx) {
-            ended.unwrap_or_else(|error| tracing::debug!(error = %line(&error), "an HTTP connection failed"));
+            ended.unwrap_or_else(|error| {
+                tracing::debug!(
+                    target: "casty_http::server::connection",
+                    error = %line(&error),
+                    "an HTTP connection failed"
+                )
+            });
             return Poll::Ready(true);
         }
         if stopped_at.is_none() && stopped.as_mut().poll(cx).is_ready() {

@@ -105,7 +105,12 @@ impl Connections {
         self.stopping.cancel();
         let finish = async { while self.tasks.join_next().await.is_some() {} };
         if timeout(FINISH_TIMEOUT, finish).await.is_err() {
-            tracing::warn!(address = %self.address, connections = self.tasks.len(), "closed HTTP connections with unfinished requests");
+            tracing::warn!(
+                target: "casty_http::server::listener",
+                address = %self.address,
+                connections = self.tasks.len(),
+                "closed HTTP connections with unfinished requests"
+            );
         }
     }
 
@@ -169,7 +174,12 @@ impl Connections {
     fn warn(&mut self, cause: fmt::Arguments<'_>) {
         if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_PERIOD) {
             self.warned_at = Some(Instant::now());
-            tracing::warn!(address = %self.address, cause = %line(&cause), "cannot accept HTTP connections");
+            tracing::warn!(
+                target: "casty_http::server::listener",
+                address = %self.address,
+                cause = %line(&cause),
+                "cannot accept HTTP connections"
+            );
         }
     }
 }

@@ -158,15 +158,29 @@ impl Server {
     fn serve_boxed(self, handler: Handler, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let Self { listener, address, tls, monitor, connections_max } = self;
         if tls.is_none() && !address.ip().to_canonical().is_loopback() {
-            tracing::warn!(%address, "serving HTTP without TLS; set a certificate, unless a proxy encrypts the traffic");
+            tracing::warn!(
+                target: "casty_http::server",
+                %address,
+                "serving HTTP without TLS; set a certificate, unless a proxy encrypts the traffic"
+            );
         }
         let share = open_files::share_of_server();
         match connections_max {
             None if share < HTTP_CONNECTIONS_MAX => {
-                tracing::info!(%address, connections = share, "the limit of open files lowers the limit of HTTP connections");
+                tracing::info!(
+                    target: "casty_http::server",
+                    %address,
+                    connections = share,
+                    "the limit of open files lowers the limit of HTTP connections"
+                );
             }
             Some(connections) if open_files::limit().is_some_and(|files| connections >= files) => {
-                tracing::warn!(%address, connections, "HTTP connections can use up the open files that the node needs; raise the limit of open files");
+                tracing::warn!(
+                    target: "casty_http::server",
+                    %address,
+                    connections,
+                    "HTTP connections can use up the open files that the node needs; raise the limit of open files"
+                );
             }
             _ => {}
         }

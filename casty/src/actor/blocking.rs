@@ -74,6 +74,7 @@ impl Blocking {
         }
         self.named.lock().push(message);
         tracing::warn!(
+            target: "casty::actor::blocking",
             actor = %label(&self.actor),
             message_type = %label(&message),
             after = ?blocked,

@@ -97,6 +97,7 @@ impl SystemBuilder {
     pub fn build(self) -> ActorSystem {
         if cfg!(panic = "abort") {
             tracing::warn!(
+                target: "casty::actor::builder",
                 "this program is built with `panic = \"abort\"`, so a panic in one handler ends the whole process; \
                  remove that setting from its Cargo profile"
             );

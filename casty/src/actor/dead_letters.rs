@@ -141,6 +141,7 @@ impl DeadLetters {
     pub(super) fn warn(&self, reason: DeadReason, message: &'static str, actor: &dyn Fn() -> String) {
         let Some(not_logged) = self.warnings[reason as usize].lock().admit(1) else { return };
         tracing::warn!(
+            target: "casty::actor::dead_letters",
             actor = %label(&actor()),
             message_type = %label(&message),
             reason = %label(&reason.name()),

@@ -18,7 +18,11 @@ pub(super) fn end_of(cell: &CellCore) -> Ended<'_> {
             let edge = match Edge::to(cell) {
                 Ok(edge) => edge,
                 Err(path) => {
-                    tracing::error!(path = %line(&path), "a handler cannot wait until an actor has stopped, because that actor waits for the handler; wait in another task");
+                    tracing::error!(
+                        target: "casty::actor::end",
+                        path = %line(&path),
+                        "a handler cannot wait until an actor has stopped, because that actor waits for the handler; wait in another task"
+                    );
                     return StopReason::StillRunning;
                 }
             };

@@ -119,7 +119,12 @@ pub(crate) fn publish<M: Send + 'static, R>(
 pub(super) fn warn_of_unpublished(topic: &str) {
     // A count beyond the limit marks a handler that was already logged.
     if with_frame(|frame| std::mem::replace(&mut frame.held, HELD_MAX + 1)) == Some(HELD_MAX) {
-        tracing::warn!(topic = %label(&topic), allowed = HELD_MAX, "a handler sends and publishes too many messages, so the rest are not published; combine them, or spread them over several handlers");
+        tracing::warn!(
+            target: "casty::actor::scope",
+            topic = %label(&topic),
+            allowed = HELD_MAX,
+            "a handler sends and publishes too many messages, so the rest are not published; combine them, or spread them over several handlers"
+        );
     }
 }
 

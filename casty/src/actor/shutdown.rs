@@ -109,16 +109,39 @@ impl Shutdown {
             actors_in_phase(directory, phase).iter().filter(|cell| !cell.is_child()).for_each(|cell| cell.drain());
             let Some((actors, first)) = wait_for_actors(directory, phase, limit, |_| ()).await else { return };
             report.late += actors;
-            tracing::warn!(system = %label(&system), phase, actors, first = %label(&first.as_deref().unwrap_or_default()), after = ?limit, "actors did not finish in time; stopping them after their current message");
+            tracing::warn!(
+                target: "casty::actor::shutdown",
+                system = %label(&system),
+                phase,
+                actors,
+                first = %label(&first.as_deref().unwrap_or_default()),
+                after = ?limit,
+                "actors did not finish in time; stopping them after their current message"
+            );
         }
         let Some((actors, first)) = wait_for_actors(directory, phase, self.stop, stop_in_order).await else { return };
         report.aborted += actors;
-        tracing::warn!(system = %label(&system), phase, actors, first = %label(&first.as_deref().unwrap_or_default()), after = ?self.stop, "actors did not stop in time; dropping their tasks");
+        tracing::warn!(
+            target: "casty::actor::shutdown",
+            system = %label(&system),
+            phase,
+            actors,
+            first = %label(&first.as_deref().unwrap_or_default()),
+            after = ?self.stop,
+            "actors did not stop in time; dropping their tasks"
+        );
         let Some((actors, first)) = wait_for_actors(directory, phase, self.abort, |cell| cell.abort()).await else {
             return;
         };
         report.stuck += actors;
-        tracing::error!(system = %label(&system), phase, actors, first = %label(&first.as_deref().unwrap_or_default()), "handlers block their threads; the shutdown continues without waiting for them");
+        tracing::error!(
+            target: "casty::actor::shutdown",
+            system = %label(&system),
+            phase,
+            actors,
+            first = %label(&first.as_deref().unwrap_or_default()),
+            "handlers block their threads; the shutdown continues without waiting for them"
+        );
     }
 }
 
@@ -194,7 +217,11 @@ pub(crate) async fn on_shutdown_signal<F: Future<Output = ShutdownReport>>(
 ) -> io::Result<ShutdownReport> {
     let mut signals = StopSignals::listen()?;
     signals.recv().await;
-    tracing::info!(system = %label(&system), "shutting down; signal again to stop at once");
+    tracing::info!(
+        target: "casty::actor::shutdown",
+        system = %label(&system),
+        "shutting down; signal again to stop at once"
+    );
     tokio::select! {
         report = graceful => return Ok(report),
         () = signals.recv() => {}

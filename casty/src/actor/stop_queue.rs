@@ -117,6 +117,7 @@ impl Movement {
 
         if self.backed_up_until.is_none_or(|until| until + STOP_MAX < now) {
             tracing::warn!(
+                target: "casty::actor::stop_queue",
                 hooks = others + 1,
                 "`on_stop` hooks are slow, so their entities keep callers waiting, and idle ones stay in memory; check \
                  what the hooks share, such as a connection pool"

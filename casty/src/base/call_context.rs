@@ -75,6 +75,7 @@ impl CallContext {
             bytes => {
                 WARNING.call_once(|| {
                     tracing::warn!(
+                        target: "casty::base::call_context",
                         bytes,
                         allowed = CALLER_NAME_BYTES_MAX,
                         "a caller's name is too long, so handlers see no caller; use a shorter name, such as a user id"

@@ -521,7 +521,13 @@ impl CellTask {
     }
 
     fn note_panic(&mut self, failure: &Failure) {
-        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
+        tracing::error!(
+            target: "casty::cell::task",
+            actor = %label(&self.instance.name()),
+            entity = %label(self.id()),
+            panic = %line(&failure.reason),
+            "a handler failed"
+        );
         self.host.panicked(self.id());
         let _ = catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
     }
@@ -554,7 +560,13 @@ impl CellTask {
         // The runner logs its own failures. A rush would log each of its calls, whose callers get the error.
         let is_rush = matches!(refusal, Unrecorded::OutboxFull | Unrecorded::Refused(Refusal::QueueFull { .. }));
         if !is_rush && !matches!(refusal, Unrecorded::Retried(_)) || cause == Cause::Timer {
-            tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), refusal = %line(&refusal), "discarded the changes of a handler");
+            tracing::warn!(
+                target: "casty::cell::task",
+                actor = %label(&self.instance.name()),
+                entity = %label(self.id()),
+                refusal = %line(&refusal),
+                "discarded the changes of a handler"
+            );
         }
         drop(self.scope.take());
         self.fall_back(cause, refusal.to_reply());
@@ -852,7 +864,13 @@ impl CellTask {
 
     /// Ends the cell after an error. Refuses all requests that still wait.
     fn end_after(&mut self, error: &BoxError) {
-        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), error = %line(&error), "stopped an entity, because it failed");
+        tracing::error!(
+            target: "casty::cell::task",
+            actor = %label(&self.instance.name()),
+            entity = %label(self.id()),
+            error = %line(&error),
+            "stopped an entity, because it failed"
+        );
         let why = Refusal::EntityFailed(format!("`{}`: {}", label(self.id()), line(error)));
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
@@ -946,7 +964,13 @@ fn start_failed(why: impl std::fmt::Display) -> BoxError {
 }
 
 fn warn_of_loss(actor: &str, id: &EntityId, why: &impl std::fmt::Display) {
-    tracing::warn!(actor = %label(&actor), entity = %label(&id), why = %line(why), "the changes and sends of on_stop may be lost");
+    tracing::warn!(
+        target: "casty::cell::task",
+        actor = %label(&actor),
+        entity = %label(&id),
+        why = %line(why),
+        "the changes and sends of on_stop may be lost"
+    );
 }
 
 /// Gives the handler or hook that `scope` has just begun its span and its context.

@@ -70,12 +70,14 @@ impl Inner {
             }
             Arrival::Leave => {
                 tracing::warn!(
+                    target: "casty::client::inner",
                     "the new node of this client belongs to another cluster than the one before; looking for another node"
                 );
                 self.links.gateway().iter().for_each(|gateway| gateway.change_node());
             }
             Arrival::Move if self.router.begin_again(groups) => {
                 tracing::warn!(
+                    target: "casty::client::inner",
                     cluster = format!("{cluster_id:016x}"),
                     "the nodes have founded a new cluster, without the state of the one before; this client joins it"
                 );
@@ -87,7 +89,7 @@ impl Inner {
 
     /// Ends all requests, because the client can never connect again.
     pub(super) fn end(&self, why: ClientEnded) {
-        tracing::error!(why = %line(&why), "this client has ended");
+        tracing::error!(target: "casty::client::inner", why = %line(&why), "this client has ended");
         self.hub.close(&why.to_string());
         self.router.close(&why.to_string());
         self.ended.send_if_modified(|ended| ended.replace(why).is_none());
@@ -141,12 +143,23 @@ impl Inbound for Dispatch {
                 inner.hub.handle_frame(from, kind, &body)
             }
             other => {
-                tracing::debug!(from = %label(&from), kind = other.0, "dropped a frame of an unknown kind");
+                tracing::debug!(
+                    target: "casty::client::inner",
+                    from = %label(&from),
+                    kind = other.0,
+                    "dropped a frame of an unknown kind"
+                );
                 Ok(())
             }
         };
         if let Err(error) = result {
-            tracing::warn!(from = %label(&from), kind = kind.0, error = %line(&error), "cannot decode a frame; it is dropped");
+            tracing::warn!(
+                target: "casty::client::inner",
+                from = %label(&from),
+                kind = kind.0,
+                error = %line(&error),
+                "cannot decode a frame; it is dropped"
+            );
         }
     }
 

@@ -89,8 +89,15 @@ impl Links for ClientLinks {
 impl FrameTransport for ClientLinks {
     fn post(&self, to: NodeKey, kind: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
         let sent = Links::send(self, to, kind, encode);
-        sent.inspect_err(|error| tracing::trace!(to = %label(&to), error = %line(&error), "a frame was not queued"))
-            .is_ok()
+        sent.inspect_err(|error| {
+            tracing::trace!(
+                target: "casty::client::links",
+                to = %label(&to),
+                error = %line(&error),
+                "a frame was not queued"
+            )
+        })
+        .is_ok()
     }
 
     fn is_linked(&self, to: NodeKey) -> bool {

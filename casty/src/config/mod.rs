@@ -96,7 +96,7 @@ impl Found {
     /// Keeps a warning, and logs it if it is new.
     fn warn(&mut self, warning: Problem) {
         if self.warnings.insert(warning.clone()) {
-            tracing::warn!(warning = %line(&warning), "a setting may be wrong");
+            tracing::warn!(target: "casty::config", warning = %line(&warning), "a setting may be wrong");
         }
     }
 }

@@ -21,9 +21,21 @@ pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
         let format = Format::of(shape);
         let unknown = format.shape().schema().unknown_parts().join(", ");
         if let Some(why) = format.flaw(used) {
-            tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), why = %line(&why), "a type has values that would not read back; they will be refused");
+            tracing::warn!(
+                target: "casty::entity::doubts",
+                entity_type = %label(&entity_type),
+                name = %label(&name),
+                why = %line(&why),
+                "a type has values that would not read back; they will be refused"
+            );
         } else if used.is_stored() && !unknown.is_empty() {
-            tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), parts = %line(&unknown), "parts of a stored type are unknown, so an edit of them is not noticed; raise the version of the state with each edit");
+            tracing::warn!(
+                target: "casty::entity::doubts",
+                entity_type = %label(&entity_type),
+                name = %label(&name),
+                parts = %line(&unknown),
+                "parts of a stored type are unknown, so an edit of them is not noticed; raise the version of the state with each edit"
+            );
         }
     }
 
@@ -42,6 +54,7 @@ fn warn_of_values(entity_type: &str, flow: &FlowOf) {
     let warn = |part: &str, format: &Format| {
         if let Some(why) = format.flaw(Use::Stored) {
             tracing::warn!(
+                target: "casty::entity::doubts",
                 entity_type = %label(&entity_type),
                 flow = %label(&flow.method),
                 part = %line(&part),
@@ -80,6 +93,7 @@ fn warn_of_shared_names(entity_type: &str, flows: &[FlowOf]) {
         }
         if sharing.len() > 1 {
             tracing::warn!(
+                target: "casty::entity::doubts",
                 entity_type = %label(&entity_type),
                 name = %label(&name),
                 flows = %line(&Vec::from_iter(sharing).join(", ")),

@@ -211,6 +211,7 @@ impl EntityMeters {
         let Some(not_logged) = log.admit(skipped.firings) else { return };
         drop(flows);
         tracing::warn!(
+            target: "casty::entity::meters",
             entity_type = %label(&self.entity_type),
             entity = %label(entity),
             flow = %label(&skipped.flow),
@@ -291,6 +292,7 @@ impl EntityMeters {
         self.failed_unasked();
         let Some(not_logged) = meters.dropped_log.lock().admit(1) else { return };
         tracing::warn!(
+            target: "casty::entity::meters",
             entity_type = %label(&self.entity_type),
             entity = %label(entity),
             message_type = %label(&message),
@@ -317,6 +319,7 @@ impl EntityMeters {
     #[cold]
     fn warn_of_blocking(&self, message: &'static str, blocked: Duration) {
         tracing::warn!(
+            target: "casty::entity::meters",
             entity_type = %label(&self.entity_type),
             message_type = %label(&message),
             after = ?blocked,

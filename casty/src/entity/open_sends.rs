@@ -61,6 +61,7 @@ impl OpenSends {
         let sends = self.count();
         if sends > 0 {
             tracing::warn!(
+                target: "casty::entity::open_sends",
                 requests = sends,
                 "stopping although sends have not ended; their messages may not be handled"
             );

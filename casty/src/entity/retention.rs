@@ -90,6 +90,7 @@ impl Retention {
         let earlier = state.losses.remove(&key).unwrap_or_default();
         if !earlier.is_recent(loss.dropped_at) {
             tracing::warn!(
+                target: "casty::entity::retention",
                 entity_type = %label(&loss.entity_type),
                 flow = %label(&loss.flow),
                 cause = %label(&loss.cause()),

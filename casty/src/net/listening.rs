@@ -68,7 +68,12 @@ impl Listening {
     ) -> Result<T, ClusterError> {
         let Self { settings, listener, port, trust, net, discoveries } = self;
         let me = settings.member(port)?;
-        tracing::info!(me = %label(&me), cluster = %label(&settings.cluster_name), "listening");
+        tracing::info!(
+            target: "casty::net::listening",
+            me = %label(&me),
+            cluster = %label(&settings.cluster_name),
+            "listening"
+        );
         let (gossip, inputs) = mpsc::channel(limits::GOSSIP_QUEUE_MAX);
         let mesh = Arc::new(Mesh::new(settings, me, trust, net, inbound, gossip));
         let assembled = assemble(Arc::new(Cluster { mesh: mesh.clone() }));

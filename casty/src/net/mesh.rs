@@ -227,6 +227,7 @@ impl Mesh {
             return;
         }
         tracing::error!(
+            target: "casty::net::mesh",
             me = %label(&self.me), newest = %label(&newest),
             "another process with this node's id has replaced this node; give every node its own `node_id` and stop this process"
         );

@@ -259,7 +259,11 @@ impl Cluster {
                 self.mesh.clients.wait_until_empty().await;
             };
             if timeout(LEAVE_MAX, leave).await.is_err() {
-                tracing::warn!(after = ?LEAVE_MAX, "left the cluster before all queued frames were sent");
+                tracing::warn!(
+                    target: "casty::net",
+                    after = ?LEAVE_MAX,
+                    "left the cluster before all queued frames were sent"
+                );
             }
             self.mesh.leaving.cancel();
             self.mesh.stop.cancel();

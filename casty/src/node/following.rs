@@ -32,7 +32,11 @@ impl Inner {
                 // The node causes this error itself when it stops, so it is not a failure.
                 Err(_) if inner.core.readiness().stops() => {}
                 Err(error) => {
-                    tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
+                    tracing::error!(
+                        target: "casty::node::following",
+                        error = %line(&error),
+                        "this node cannot take part in the cluster"
+                    );
                     inner.end(NotReady::GroupFailed);
                 }
             }

@@ -54,12 +54,23 @@ impl Inbound for Dispatch {
                 inner.hub.handle_frame(from, kind, &body)
             }
             other => {
-                tracing::debug!(from = %label(&from), kind = other.0, "dropped a frame of an unknown kind");
+                tracing::debug!(
+                    target: "casty::node::inbound",
+                    from = %label(&from),
+                    kind = other.0,
+                    "dropped a frame of an unknown kind"
+                );
                 Ok(())
             }
         };
         if let Err(error) = result {
-            tracing::warn!(from = %label(&from), kind = kind.0, error = %line(&error), "cannot decode a frame; it is dropped");
+            tracing::warn!(
+                target: "casty::node::inbound",
+                from = %label(&from),
+                kind = kind.0,
+                error = %line(&error),
+                "cannot decode a frame; it is dropped"
+            );
         }
     }
 
@@ -106,12 +117,22 @@ impl Inbound for Dispatch {
                 inner.monitoring.reports.outdate();
             }
             PeerEvent::MemberUp(member) => {
-                tracing::info!(node = %label(&member.id), addr = %label(&member.addr), "a node is up");
+                tracing::info!(
+                    target: "casty::node::inbound",
+                    node = %label(&member.id),
+                    addr = %label(&member.addr),
+                    "a node is up"
+                );
                 inner.greet(member.key);
                 inner.reconciler.wake();
             }
             PeerEvent::MemberDown(member) => {
-                tracing::info!(node = %label(&member.id), addr = %label(&member.addr), "a node is down");
+                tracing::info!(
+                    target: "casty::node::inbound",
+                    node = %label(&member.id),
+                    addr = %label(&member.addr),
+                    "a node is down"
+                );
                 inner.core.router().peer_unreachable(member.key);
                 inner.replicas.origins().forget(member.key);
                 inner.reconciler.forget(member.key);
@@ -119,7 +140,11 @@ impl Inbound for Dispatch {
             }
             PeerEvent::ClientGone(_) | PeerEvent::Detached => {}
             PeerEvent::Superseded(me) => {
-                tracing::error!(node = %label(&me.id), "a newer incarnation of this node has joined the cluster; this one stops its part in it");
+                tracing::error!(
+                    target: "casty::node::inbound",
+                    node = %label(&me.id),
+                    "a newer incarnation of this node has joined the cluster; this one stops its part in it"
+                );
                 inner.end(NotReady::Superseded);
             }
         }
@@ -173,7 +198,12 @@ impl Inner {
             Some(_) if self.core.router().is_closing() && self.core.links().is_client(from) => {}
             Some(region) => region.deliver(from, frame),
             None => {
-                tracing::debug!(from = %label(&from), group = %frame.group, "dropped a request for a group without a replica on this node")
+                tracing::debug!(
+                    target: "casty::node::inbound",
+                    from = %label(&from),
+                    group = %frame.group,
+                    "dropped a request for a group without a replica on this node"
+                )
             }
         }
         Ok(())

@@ -164,7 +164,11 @@ impl Inner {
     /// writes, because its requests need rows that cannot be read.
     pub(super) async fn end_on_store_failure(self: Arc<Self>) {
         let error = self.core.stores().failure().await;
-        tracing::error!(error = %line(&error), "the store has failed; this node stops its part in the cluster");
+        tracing::error!(
+            target: "casty::node::inner",
+            error = %line(&error),
+            "the store has failed; this node stops its part in the cluster"
+        );
         self.end(NotReady::StoreFailed);
     }
 
@@ -178,7 +182,10 @@ impl Inner {
     /// Stops a damaged node as soon as it may repair itself, which its next start does.
     pub(super) async fn end_for_repair(self: Arc<Self>) {
         self.self_repair.wait_for_permission().await;
-        tracing::error!("the data of this node is damaged; the node stops now, and repairs itself at its next start");
+        tracing::error!(
+            target: "casty::node::inner",
+            "the data of this node is damaged; the node stops now, and repairs itself at its next start"
+        );
 
         let began = Instant::now();
         self.give_up_leaderships().await;
@@ -203,7 +210,11 @@ impl Inner {
         if self.core.readiness().why_ended().is_some_and(|why| over.contains(&why))
             && let Err(error) = self.admission.record.end().await
         {
-            tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
+            tracing::error!(
+                target: "casty::node::inner",
+                error = %line(&error),
+                "cannot store that this incarnation has ended; the next start will find out from the cluster"
+            );
         }
     }
 

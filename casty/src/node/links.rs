@@ -71,7 +71,12 @@ impl NodeLinks {
         match cluster.send(to, lane, kind, |out| encode(out)) {
             Ok(()) => true,
             Err(error) => {
-                tracing::trace!(to = %label(&to), error = %line(&error), "a frame was not queued");
+                tracing::trace!(
+                    target: "casty::node::links",
+                    to = %label(&to),
+                    error = %line(&error),
+                    "a frame was not queued"
+                );
                 false
             }
         }

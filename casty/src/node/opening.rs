@@ -116,12 +116,18 @@ impl DamagedStore {
             RepairAnswer::Permitted { replaced } => {
                 folder.run(move |folder| folder.set_aside(replaced)).await?;
                 tracing::warn!(
+                    target: "casty::node::opening",
                     why = %line(&why),
                     "the data of this node is damaged; it has set its files aside, and copies the data from the other nodes"
                 );
             }
             RepairAnswer::Refused { reason } => {
-                tracing::error!(why = %line(&why), reason = %line(&reason), "the data of this node is damaged, and it cannot repair itself now");
+                tracing::error!(
+                    target: "casty::node::opening",
+                    why = %line(&why),
+                    reason = %line(&reason),
+                    "the data of this node is damaged, and it cannot repair itself now"
+                );
             }
         }
         folder.open().await

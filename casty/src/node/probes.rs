@@ -73,7 +73,12 @@ impl Node {
         if let Some((group, to)) = moves.get(choice % moves.len().max(1))
             && let Err(error) = self.inner.replicas.transfer(group, *to).await
         {
-            tracing::debug!(group = %group.id(), error = %line(&error), "cannot move a group");
+            tracing::debug!(
+                target: "casty::node::probes",
+                group = %group.id(),
+                error = %line(&error),
+                "cannot move a group"
+            );
         }
     }
 

@@ -81,6 +81,7 @@ impl Node {
             let is_open = config.secret.is_none() && config.tls.as_ref().is_some_and(Tls::is_insecure);
             if is_open && config.name == DEFAULT_NAME {
                 tracing::warn!(
+                    target: "casty::node::start",
                     "this cluster has the default name and no secret, so a node of any other such cluster can join it: set \
                      `cluster_name`, and `secret` or `tls`"
                 );
@@ -155,6 +156,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.env().set_naming(Box::new(NodeNaming(Arc::downgrade(&inner.names))));
     if inner.admission.record.has_lost_storage() {
         tracing::warn!(
+            target: "casty::node::start",
             node = %label(inner.core.id()),
             "this node has set its data aside, because it was damaged or not synced; the node waits until a \
              cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
@@ -164,7 +166,12 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     if inner.admission.record.continues()
         && let Some(membership) = inner.admission.record.membership()
     {
-        tracing::info!(node = %label(inner.core.id()), restarts = inner.admission.record.restarts(), "the node continues with its stored state");
+        tracing::info!(
+            target: "casty::node::start",
+            node = %label(inner.core.id()),
+            restarts = inner.admission.record.restarts(),
+            "the node continues with its stored state"
+        );
         inner.follow(membership);
     }
     inner.core.tasks().spawn(inner.core.router().clone().run());
@@ -352,9 +359,16 @@ pub(super) fn assemble_core(
 fn log_stores(config: &NodeConfig, record: &NodeRecord) {
     if let Some(folder) = &config.data_dir {
         let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.clone());
-        tracing::info!(folder = %line(&folder.display()), "this node keeps its state on disk");
+        tracing::info!(
+            target: "casty::node::start",
+            folder = %line(&folder.display()),
+            "this node keeps its state on disk"
+        );
     } else if !record.outlives_process() {
-        tracing::info!("this node keeps its state only in memory; set `data_dir` to keep it through a restart");
+        tracing::info!(
+            target: "casty::node::start",
+            "this node keeps its state only in memory; set `data_dir` to keep it through a restart"
+        );
     }
 }
 
@@ -363,7 +377,12 @@ fn warn_of_conflicts(cluster: &str, choices: &Choices) {
     let registry = Registry::get_or_load();
     let is_decided = |conflict| choices.keys().any(|name| registry.conflict(name) == Some(conflict));
     for conflict in registry.conflicts().filter(|conflict| !is_decided(*conflict)) {
-        tracing::warn!(cluster = %label(&cluster), conflict = %line(&conflict), "actor types work only on this node, because their names are not unique");
+        tracing::warn!(
+            target: "casty::node::start",
+            cluster = %label(&cluster),
+            conflict = %line(&conflict),
+            "actor types work only on this node, because their names are not unique"
+        );
     }
 }
 

@@ -49,6 +49,7 @@ impl Inner {
                 // the replica.
                 let level = topology.level();
                 tracing::error!(
+                    target: "casty::node::upkeep",
                     group = %group.id(),
                     error = %line(&error),
                     level = level.number,
@@ -129,7 +130,12 @@ impl Inner {
         match self.replicas.start_over(&group, machine).await {
             Ok(Some(group)) if id != GroupId::META => self.machines.replace_group(group),
             Err(error) if !self.core.readiness().stops() => {
-                tracing::error!(group = %id, error = %line(&error), "cannot start a group again; this node stops its part in the cluster");
+                tracing::error!(
+                    target: "casty::node::upkeep",
+                    group = %id,
+                    error = %line(&error),
+                    "cannot start a group again; this node stops its part in the cluster"
+                );
                 self.end(NotReady::GroupFailed);
             }
             Ok(_) | Err(_) => {}

@@ -66,6 +66,7 @@ async fn confirm_or_step_down(engine: &Engine, leader: LeaderId, settings: &Raft
         is_confirmed = engine.confirm(leader, settings.quorum_patience()) => is_confirmed,
         true = is_too_far => {
             tracing::warn!(
+                target: "casty::raft::leadership",
                 group = %engine.group(),
                 "this node stops leading a group, because a majority answers too slowly; check its network and `election_timeout`"
             );

@@ -83,7 +83,12 @@ impl Backlog {
         match queue.admit(end) {
             Some(end) => queue.push(Item::Answer(ask, end)),
             None => {
-                tracing::debug!(peer = %label(&peer), ask, "dropped a reply: its node accepts no replies, but continues to ask")
+                tracing::debug!(
+                    target: "casty::remote::answers",
+                    peer = %label(&peer),
+                    ask,
+                    "dropped a reply: its node accepts no replies, but continues to ask"
+                )
             }
         }
     }

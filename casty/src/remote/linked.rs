@@ -161,14 +161,25 @@ pub(super) fn handle_link(hub: &Hub, from: NodeKey, mut theirs: Address, number:
         return hub.send_message(from, &stopped());
     };
     if theirs.node != from || theirs.actor.len() > NAME_BYTES_MAX {
-        return tracing::warn!(from = %label(&from), number, "dropped a link: its other end is not an actor of the sending node, or the type name is too long");
+        return tracing::warn!(
+            target: "casty::remote::linked",
+            from = %label(&from),
+            number,
+            "dropped a link: its other end is not an actor of the sending node, or the type name is too long"
+        );
     }
     if new {
         match hub.linked.add(&ours, &theirs, true) {
             Ok(true) => exported.link(from, theirs.number),
             Ok(false) => {}
             Err(error) => {
-                tracing::warn!(from = %label(&from), theirs = %label(&theirs), error = %line(&error), "refused a link");
+                tracing::warn!(
+                    target: "casty::remote::linked",
+                    from = %label(&from),
+                    theirs = %label(&theirs),
+                    error = %line(&error),
+                    "refused a link"
+                );
                 return hub.send_message(from, &refused());
             }
         }

@@ -90,7 +90,13 @@ pub(super) fn spawn(hub: &Arc<Hub>, from: NodeKey, ask: u64, actor: String, args
 
 fn answer(hub: &Hub, from: NodeKey, ask: u64, actor: &str, spawned: &Result<Address, Refusal>) {
     if let Err(refusal) = spawned {
-        tracing::warn!(from = %label(&from), actor = %label(&actor), refusal = %line(&format_args!("{refusal:?}")), "cannot spawn an actor for another node");
+        tracing::warn!(
+            target: "casty::remote::spawning",
+            from = %label(&from),
+            actor = %label(&actor),
+            refusal = %line(&format_args!("{refusal:?}")),
+            "cannot spawn an actor for another node"
+        );
     }
     let end = match encode(spawned) {
         Ok(bytes) => End::Value(bytes),

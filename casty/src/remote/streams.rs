@@ -126,7 +126,12 @@ impl Streams {
         drop(state);
         drop(over);
         if broken {
-            tracing::warn!(from = %label(&from), stream, "interrupted a stream: its node sent more items than requested");
+            tracing::warn!(
+                target: "casty::remote::streams",
+                from = %label(&from),
+                stream,
+                "interrupted a stream: its node sent more items than requested"
+            );
         }
     }
 

@@ -151,7 +151,11 @@ impl Topics {
 
         let count = topic_counts.entry(node).or_default();
         if topic.len() > TOPIC_NAME_BYTES_MAX || *count >= TOPICS_MAX {
-            return tracing::warn!(node = %label(&node), "ignored the subscribers of another node: the topic name is too long, or there are too many topics");
+            return tracing::warn!(
+                target: "casty::remote::topics",
+                node = %label(&node),
+                "ignored the subscribers of another node: the topic name is too long, or there are too many topics"
+            );
         }
         *count += 1;
         subscribed_nodes.entry(topic.into()).or_default().insert(node);
@@ -196,7 +200,11 @@ impl State {
 
         let mut messages = if self.announced >= self.withdraw_at { self.withdraw_abandoned() } else { Vec::new() };
         if self.announced >= TOPICS_MAX {
-            tracing::warn!(topic = %label(&name), "the subscribers of a topic get no messages from other nodes: this node has subscribers of too many topics");
+            tracing::warn!(
+                target: "casty::remote::topics",
+                topic = %label(&name),
+                "the subscribers of a topic get no messages from other nodes: this node has subscribers of too many topics"
+            );
         } else if let Some(topic) = self.ours.get_mut(name) {
             topic.announced = true;
             self.announced += 1;
@@ -257,7 +265,12 @@ impl<M: WireMessage + Clone> Shared<M> {
         }
         let mut body = Vec::new();
         if let Err(error) = msg.encode(&mut body) {
-            tracing::error!(topic = %label(&self.local.name()), error = %line(&error), "cannot encode a published message for other nodes");
+            tracing::error!(
+                target: "casty::remote::topics",
+                topic = %label(&self.local.name()),
+                error = %line(&error),
+                "cannot encode a published message for other nodes"
+            );
             return 0;
         }
         let published = Published { topic: self.local.name(), tag: M::TAG };
@@ -294,13 +307,24 @@ pub(super) fn published(hub: &Hub, from: NodeKey, published: &Published<'_>, bod
     let Published { topic, tag } = published;
     let ours = hub.topics.state.lock().ours.get(*topic).map(|ours| Arc::clone(&ours.deliver));
     let Some(deliver) = ours else {
-        return tracing::debug!(from = %label(&from), topic = %label(&topic), "dropped a published message: this node does not know the topic");
+        return tracing::debug!(
+            target: "casty::remote::topics",
+            from = %label(&from),
+            topic = %label(&topic),
+            "dropped a published message: this node does not know the topic"
+        );
     };
     let inside = hub.env().enter();
     let delivered = deliver.deliver(*tag, body);
     drop(inside);
     if let Err(why) = delivered {
-        tracing::warn!(from = %label(&from), topic = %label(&topic), why = %line(&why), "dropped a published message: cannot decode it");
+        tracing::warn!(
+            target: "casty::remote::topics",
+            from = %label(&from),
+            topic = %label(&topic),
+            why = %line(&why),
+            "dropped a published message: cannot decode it"
+        );
     }
     if deliver.subscribers() == 0 {
         announce_change(hub, topic);

@@ -84,7 +84,11 @@ impl History {
                 Err(error) if !self.stored => return Err(error),
                 Err(RecordError::TooLarge { .. }) => {}
                 Err(error) => {
-                    tracing::warn!(error = %line(&error), "cannot store a snapshot; the entity keeps its events")
+                    tracing::warn!(
+                        target: "casty::state::history",
+                        error = %line(&error),
+                        "cannot store a snapshot; the entity keeps its events"
+                    )
                 }
             }
             self.next_snapshot_at = self.count + count + self.snapshot_every as usize;

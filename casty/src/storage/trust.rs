@@ -17,7 +17,11 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 pub(super) fn system_authorities() -> Vec<CertificateDer<'static>> {
     let found = rustls_native_certs::load_native_certs();
     if let Some(error) = found.errors.first() {
-        tracing::warn!(error = %line(error), "cannot read all CAs of this machine; check `SSL_CERT_FILE` and `SSL_CERT_DIR`");
+        tracing::warn!(
+            target: "casty::storage::trust",
+            error = %line(error),
+            "cannot read all CAs of this machine; check `SSL_CERT_FILE` and `SSL_CERT_DIR`"
+        );
     }
     found.certs
 }

@@ -61,6 +61,10 @@ impl<A: Actor> Ctx<A> {
 #[cold]
 fn warn_of_exists(env: &Env, actor: &'static str) {
     if env.is_first_warning(actor, "exists") {
-        tracing::warn!(actor = %label(&actor), "`Ctx::exists` is always true in an actor that is no entity; test this handler in a `TestCluster`");
+        tracing::warn!(
+            target: "casty::actor::context::deleting",
+            actor = %label(&actor),
+            "`Ctx::exists` is always true in an actor that is no entity; test this handler in a `TestCluster`"
+        );
     }
 }

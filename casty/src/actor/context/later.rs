@@ -120,7 +120,13 @@ impl<A: Actor> Ctx<A> {
                         Ok(msg) => send_to_self(&myself, msg).await,
                         Err(panic) => {
                             let panic = Failure::from_panic(panic).reason;
-                            tracing::error!(actor = A::NAME, entity = %label(&id), panic = %line(&panic), "a future of the entity panicked in `pipe_to_self`");
+                            tracing::error!(
+                                target: "casty::actor::context::later",
+                                actor = A::NAME,
+                                entity = %label(&id),
+                                panic = %line(&panic),
+                                "a future of the entity panicked in `pipe_to_self`"
+                            );
                         }
                     }
                 };
@@ -208,7 +214,12 @@ impl<A: Actor> Ctx<A> {
                 match myself.target() {
                     ActorTarget::Local(local) => _ = local.cell().signal(Signal::Failed(failure, instance)),
                     ActorTarget::Remote(remote) => {
-                        tracing::error!(actor = %label(&remote.id()), panic = %line(&failure), "a stream of the entity panicked in `attach_stream`");
+                        tracing::error!(
+                            target: "casty::actor::context::later",
+                            actor = %label(&remote.id()),
+                            panic = %line(&failure),
+                            "a stream of the entity panicked in `attach_stream`"
+                        );
                     }
                 }
             }

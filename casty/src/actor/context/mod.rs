@@ -290,5 +290,11 @@ impl<A: Actor> Ctx<A> {
 
 #[cold]
 fn warn_of_unsupported(actor: &'static str, entity: &EntityId, method: &'static str) {
-    tracing::warn!(actor = %label(&actor), entity = %label(&entity), method = %label(&method), "this method of `Ctx` has no effect in an entity");
+    tracing::warn!(
+        target: "casty::actor::context",
+        actor = %label(&actor),
+        entity = %label(&entity),
+        method = %label(&method),
+        "this method of `Ctx` has no effect in an entity"
+    );
 }

@@ -242,7 +242,11 @@ fn reminder_to_leave_open(firings: Option<&Firings>, env: &Env, actor: &'static 
          with `When::now()` for the next call"
     );
     if env.is_first_warning(actor, "complete_later") {
-        tracing::warn!(actor = %label(&actor), "an entity would undo this handler: only the handler of a reminder may call `complete_later`, and only once");
+        tracing::warn!(
+            target: "casty::actor::context::reminders",
+            actor = %label(&actor),
+            "an entity would undo this handler: only the handler of a reminder may call `complete_later`, and only once"
+        );
     }
     None
 }
@@ -292,7 +296,12 @@ fn list(ledger: &Ledger) -> Vec<Reminder> {
 
 #[cold]
 fn warn_of_refusal(actor: &'static str, why: &Refusal) {
-    tracing::error!(actor = %label(&actor), why = %line(&why), "dropped a reminder or a post; an entity would undo its handler");
+    tracing::error!(
+        target: "casty::actor::context::reminders",
+        actor = %label(&actor),
+        why = %line(&why),
+        "dropped a reminder or a post; an entity would undo its handler"
+    );
 }
 
 /// The times of a reminder on tokio's clock.

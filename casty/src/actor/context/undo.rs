@@ -36,7 +36,12 @@ impl<A: Actor> Undo<A> {
         let (Some(before), _inside) = (self.before, ctx.env().enter()) else { return };
         let restore = || Ok::<_, BoxError>((self.restore)(actor, before?.into())?);
         if let Err(error) = restore() {
-            tracing::error!(actor = %label(&A::NAME), error = %line(&error), "cannot undo a handler; the actor keeps its changes");
+            tracing::error!(
+                target: "casty::actor::context::undo",
+                actor = %label(&A::NAME),
+                error = %line(&error),
+                "cannot undo a handler; the actor keeps its changes"
+            );
         }
     }
 }

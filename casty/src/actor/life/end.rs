@@ -65,7 +65,11 @@ impl<A: Actor> End<A> {
 }
 
 fn log_drop_panic(cell: &CellCore) {
-    tracing::error!(actor = %label(&cell.address()), "the destructor of an unhandled message panicked");
+    tracing::error!(
+        target: "casty::actor::life::end",
+        actor = %label(&cell.address()),
+        "the destructor of an unhandled message panicked"
+    );
 }
 
 /// Notifies all watchers of the end, even if the destructor of a message panics.

@@ -69,7 +69,12 @@ pub(super) fn finish(runner: &mut dyn AnyRunner) -> BoxFuture<'_, ()> {
 pub(super) fn first_start_failed(runner: &mut dyn AnyRunner, failure: Failure) -> BoxFuture<'_, ()> {
     async move {
         let actor = runner.cell().address();
-        tracing::error!(actor = %label(&actor), failure = %line(&failure), "on_start failed; the actor stops without having handled a message");
+        tracing::error!(
+            target: "casty::actor::life::recover",
+            actor = %label(&actor),
+            failure = %line(&failure),
+            "on_start failed; the actor stops without having handled a message"
+        );
         runner.cell().sideband().start_failed(&failure);
         runner.cell().replace_worker();
         runner.set_reason(StopReason::StartFailed(failure));
@@ -131,13 +136,23 @@ async fn restart(runner: &mut dyn AnyRunner, mut failure: Failure) -> Option<Sto
     loop {
         let Some(attempts) = runner.attempts() else {
             let actor = runner.cell().address();
-            tracing::error!(actor = %label(&actor), "the actor stops: it was spawned by value, so it cannot restart; use `spawn_with`");
+            tracing::error!(
+                target: "casty::actor::life::recover",
+                actor = %label(&actor),
+                "the actor stops: it was spawned by value, so it cannot restart; use `spawn_with`"
+            );
             return Some(StopReason::Failed(failure));
         };
         let (delay, allowed) = (attempts.next(Instant::now()), attempts.restarts());
         let Some(delay) = delay else {
             let actor = runner.cell().address();
-            tracing::error!(actor = %label(&actor), failure = %line(&failure), %allowed, "the actor stops: it reached its limit of restarts");
+            tracing::error!(
+                target: "casty::actor::life::recover",
+                actor = %label(&actor),
+                failure = %line(&failure),
+                %allowed,
+                "the actor stops: it reached its limit of restarts"
+            );
             escalate(runner.cell(), &failure);
             runner.cell().replace_worker();
             return Some(StopReason::Failed(failure));
@@ -177,7 +192,11 @@ async fn restart_with_siblings(runner: &mut dyn AnyRunner, mut halt: Halt) -> Re
     drop(halt.halted.take());
     if runner.attempts().is_none() {
         let actor = runner.cell().address();
-        tracing::error!(actor = %label(&actor), "the actor stops while its siblings restart: it was spawned by value, so it cannot restart; use `spawn_with`");
+        tracing::error!(
+            target: "casty::actor::life::recover",
+            actor = %label(&actor),
+            "the actor stops while its siblings restart: it was spawned by value, so it cannot restart; use `spawn_with`"
+        );
         return RestartResult::Stop(StopReason::Stopped);
     }
     let waiting = family.as_ref().map(|family| family.child_awaits_restart(runner.cell()));
@@ -245,13 +264,18 @@ async fn start_instance(runner: &mut dyn AnyRunner) -> RestartResult {
         return restart_failed(runner.cell(), "on_start failed", failure);
     }
     runner.cell().kind.meters.restarts.increment(1);
-    tracing::info!(actor = %label(&runner.cell().address()), "restarted");
+    tracing::info!(target: "casty::actor::life::recover", actor = %label(&runner.cell().address()), "restarted");
     RestartResult::Running
 }
 
 fn restart_failed(cell: &dyn AnyCell, what: &str, failure: Failure) -> RestartResult {
     let actor = cell.address();
-    tracing::error!(actor = %label(&actor), failure = %line(&failure), "{what} while the actor restarted");
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&actor),
+        failure = %line(&failure),
+        "{what} while the actor restarted"
+    );
     RestartResult::Failed(failure)
 }
 
@@ -294,7 +318,13 @@ fn directive(runner: &mut dyn AnyRunner, failure: &Failure) -> Directive {
         log_panic(runner.cell(), "on_error", &panic);
         Directive::Stop
     });
-    tracing::error!(actor = %label(&runner.cell().address()), failure = %line(&failure), ?directive, "{what}");
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&runner.cell().address()),
+        failure = %line(&failure),
+        ?directive,
+        "{what}"
+    );
     directive
 }
 
@@ -317,5 +347,10 @@ async fn unless_stopped<F: Future>(cell: &dyn AnyCell, future: F) -> Option<F::O
 }
 
 fn log_panic(cell: &dyn AnyCell, place: &str, failure: &Failure) {
-    tracing::error!(actor = %label(&cell.address()), failure = %line(&failure), "{place} panicked");
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&cell.address()),
+        failure = %line(&failure),
+        "{place} panicked"
+    );
 }

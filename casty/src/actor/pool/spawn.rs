@@ -105,7 +105,13 @@ impl<A: Actor> SpawnPool<A> {
 fn allowed_size(actor: &str, size: usize) -> usize {
     let allowed = size.clamp(1, WORKERS_MAX);
     if allowed != size {
-        tracing::warn!(actor = %label(&actor), actors = size, allowed, "the size of a pool is out of range, so it starts with the nearest allowed size");
+        tracing::warn!(
+            target: "casty::actor::pool::spawn",
+            actor = %label(&actor),
+            actors = size,
+            allowed,
+            "the size of a pool is out of range, so it starts with the nearest allowed size"
+        );
     }
     allowed
 }

@@ -99,11 +99,20 @@ impl<A: Actor> Replace for Inner<A> {
             Ok(worker) => worker,
             Err(SpawnError::ShutDown { .. } | SpawnError::NoRuntime) => return true,
             Err(error) => {
-                tracing::warn!(actor = A::NAME, error = %line(&error), "cannot replace a worker of a pool; trying again later");
+                tracing::warn!(
+                    target: "casty::actor::pool::target",
+                    actor = A::NAME,
+                    error = %line(&error),
+                    "cannot replace a worker of a pool; trying again later"
+                );
                 return false;
             }
         };
-        tracing::info!(actor = %label(&worker.cell().address()), "replaced a worker of a pool, which had failed");
+        tracing::info!(
+            target: "casty::actor::pool::target",
+            actor = %label(&worker.cell().address()),
+            "replaced a worker of a pool, which had failed"
+        );
         self.workers[place].replace(worker.clone());
         if self.stopped.load(Ordering::SeqCst) {
             worker.cell().mailbox.close();

@@ -95,7 +95,12 @@ impl Inflow {
         }
         let _inside = Entered::new(Some(Arc::clone(&self.exchange)));
         Poll::Ready(Some(codec::decode(&bytes).map_err(|error| {
-            tracing::warn!(from = %label(&self.from), error = %line(&error), "cannot decode an item of a reply stream");
+            tracing::warn!(
+                target: "casty::actor::remote::streaming",
+                from = %label(&self.from),
+                error = %line(&error),
+                "cannot decode an item of a reply stream"
+            );
             StreamError::Unreadable
         })))
     }
@@ -150,7 +155,11 @@ impl<T: Serialize + Send + 'static> Serialize for ReplyStream<T> {
                 false => format.encode(&item, Use::Reply, &mut out),
             };
             encoded.map(|()| out).map_err(|error| {
-                tracing::error!(error = %line(&error), "cannot encode an item of a reply stream; the stream ends with an error");
+                tracing::error!(
+                    target: "casty::actor::remote::streaming",
+                    error = %line(&error),
+                    "cannot encode an item of a reply stream; the stream ends with an error"
+                );
                 StreamError::Unreadable
             })
         };

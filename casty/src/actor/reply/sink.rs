@@ -86,7 +86,11 @@ fn complete(sink: &dyn ReplySink, form: ReplyForm, encode: &dyn Fn(&mut Vec<u8>)
             sink.complete(SinkReply::Value(bytes));
         }
         Err(error) => {
-            tracing::error!(error = %line(&error), "cannot encode the reply of a handler; the caller gets an error");
+            tracing::error!(
+                target: "casty::actor::reply::sink",
+                error = %line(&error),
+                "cannot encode the reply of a handler; the caller gets an error"
+            );
             sink.complete(match error {
                 error if error.is_too_deep() => SinkReply::TooDeep,
                 error if error.is_unsupported => SinkReply::Unsupported(Box::new(error)),

@@ -250,7 +250,12 @@ impl<T> Source<T> {
 
 fn log_panic<T>(panic: Box<dyn Any + Send>) {
     let failure = Failure::from_panic(panic);
-    tracing::error!(failure = %line(&failure), items = type_name::<T>(), "a reply stream panicked");
+    tracing::error!(
+        target: "casty::actor::reply::stream",
+        failure = %line(&failure),
+        items = type_name::<T>(),
+        "a reply stream panicked"
+    );
 }
 
 impl Limit {

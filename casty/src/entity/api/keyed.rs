@@ -135,6 +135,7 @@ impl Keyed {
         }
         if !self.is_first_message(&message) {
             tracing::warn!(
+                target: "casty::entity::api::keyed",
                 "refused a write, because its key has sent the entity another message; give each write its own key with `Key::part` or \
                  `Admitted::key_for`"
             );

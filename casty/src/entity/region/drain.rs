@@ -46,6 +46,7 @@ impl Drain {
         let wound_down = drain.steer(course);
         if timeout_at(drain.deadline, wound_down).await.is_err() && !patience.is_zero() {
             tracing::warn!(
+                target: "casty::entity::region::drain",
                 after = ?patience,
                 "attempts of flows, or reminders and their `complete_later` calls have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
             );
@@ -101,7 +102,12 @@ impl Drain {
         for region in &self.regions {
             let handlers = region.gate.seal();
             if handlers > 0 {
-                tracing::warn!(group = %region.group, handlers, "handlers have not ended in time, and may run again; see `NodeConfig::drain_timeout`");
+                tracing::warn!(
+                    target: "casty::entity::region::drain",
+                    group = %region.group,
+                    handlers,
+                    "handlers have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
+                );
             }
         }
         self.steer(Course::Stopped).await;

@@ -203,7 +203,12 @@ impl Pause {
     pub(crate) async fn hold(&self) -> Hold {
         let hold = self.0.hold();
         if !self.0.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
-            tracing::warn!(group = %self.0.group, after = ?SETTLING_MAX, "the last changes were not committed in time; early answers and the sends of handlers may be lost");
+            tracing::warn!(
+                target: "casty::entity::region",
+                group = %self.0.group,
+                after = ?SETTLING_MAX,
+                "the last changes were not committed in time; early answers and the sends of handlers may be lost"
+            );
         }
         hold
     }

@@ -195,7 +195,7 @@ impl Task {
         self.epoch += 1;
         let (region, router, epoch) = (self.region.clone(), self.router.clone(), self.epoch);
         let (parts, group) = (self.parts.clone(), region.group());
-        tracing::debug!(%group, term = leader.term, epoch, "region opened");
+        tracing::debug!(target: "casty::entity::region::task", %group, term = leader.term, epoch, "region opened");
         region.loss_term.store(parts.state.loss_term(), Ordering::Release);
         let opening = Opening {
             node: parts.node.clone(),
@@ -243,7 +243,12 @@ impl Task {
             transport: self.parts.transport.clone(),
         });
         if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
-            tracing::error!(group = %self.region.group(), error = %line(&error), "cannot read the posts of a group; its reminders and posts wait");
+            tracing::error!(
+                target: "casty::entity::region::task",
+                group = %self.region.group(),
+                error = %line(&error),
+                "cannot read the posts of a group; its reminders and posts wait"
+            );
         }
         started.ok()
     }
@@ -261,7 +266,12 @@ impl Task {
 
         let entities = self.open.as_ref().map_or(0, OpenRegion::pending_on_stops);
         if entities > 0 {
-            tracing::warn!(group = %self.region.group(), entities, "cut off the on_stop of entities, because their group could not wait for them; their changes and sends may be lost");
+            tracing::warn!(
+                target: "casty::entity::region::task",
+                group = %self.region.group(),
+                entities,
+                "cut off the on_stop of entities, because their group could not wait for them; their changes and sends may be lost"
+            );
         }
     }
 
@@ -270,9 +280,18 @@ impl Task {
         let Some(open) = self.open.take() else { return };
         let (group, leader, epoch) = (self.region.group(), open.leader(), self.epoch);
         if self.holds > 0 && open.has_unsafe_results() {
-            tracing::warn!(%group, "the leadership ended before the last changes were committed; early answers and the sends of handlers may be lost");
+            tracing::warn!(
+                target: "casty::entity::region::task",
+                %group,
+                "the leadership ended before the last changes were committed; early answers and the sends of handlers may be lost"
+            );
         } else if open.early_answers() > 0 {
-            tracing::warn!(%group, requests = open.early_answers(), "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node");
+            tracing::warn!(
+                target: "casty::entity::region::task",
+                %group,
+                requests = open.early_answers(),
+                "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node"
+            );
         }
         self.runner = None;
         (self.search, self.numbered) = open.close(&mut self.ready);
@@ -281,7 +300,7 @@ impl Task {
             spawn_boxed(drop_little_by_little(remains));
         }
         self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };
-        tracing::debug!(%group, term = leader.term, epoch, "region closed");
+        tracing::debug!(target: "casty::entity::region::task", %group, term = leader.term, epoch, "region closed");
         self.region.unstarted.clear();
         self.announce(Leading { group, leader, epoch, open: false });
     }
@@ -566,10 +585,20 @@ impl Task {
         self.parts.entity_types.steering().set_passed_on(true);
         let drain_timeout = self.parts.drain_timeout;
         spawn_boxed(async move {
-            tracing::info!(group = %group.id(), to = %label(&to), "handing the leadership over, because the program of this node lacks a version, a type or a handler");
+            tracing::info!(
+                target: "casty::entity::region::task",
+                group = %group.id(),
+                to = %label(&to),
+                "handing the leadership over, because the program of this node lacks a version, a type or a handler"
+            );
             region.thin_out().await;
             if let Err(error) = region.hand_over(&group, to, Haste::Orderly { drain_timeout }).await {
-                tracing::warn!(group = %group.id(), error = %line(&error), "cannot hand the leadership over");
+                tracing::warn!(
+                    target: "casty::entity::region::task",
+                    group = %group.id(),
+                    error = %line(&error),
+                    "cannot hand the leadership over"
+                );
             }
         });
     }
@@ -627,7 +656,11 @@ impl Task {
             }
             Ok(outcome) => {
                 if is_open {
-                    tracing::warn!(%group, "the table refused records of a batch; the region reopens");
+                    tracing::warn!(
+                        target: "casty::entity::region::task",
+                        %group,
+                        "the table refused records of a batch; the region reopens"
+                    );
                 }
                 self.close();
                 // Routers repeat their requests and get the recorded answers. The messages that the handlers sent have to
@@ -642,7 +675,12 @@ impl Task {
                 return self.region.signal_after(pause.map(|()| Signal::Retry));
             }
             Err(error) => {
-                tracing::debug!(%group, error = %line(&error), "a batch was not committed");
+                tracing::debug!(
+                    target: "casty::entity::region::task",
+                    %group,
+                    error = %line(&error),
+                    "a batch was not committed"
+                );
                 if ends_leadership(&error) {
                     self.ended_leader = Some(leader);
                 }
@@ -660,7 +698,12 @@ impl Task {
         };
         for origin in self.expiry.overdue(&held, &self.parts.origins.live(), Instant::now()) {
             if let Ok(command) = encode_expire(origin) {
-                tracing::info!(group = %self.region.group(), origin = %label(&origin), "dropping the sessions of a node that is gone");
+                tracing::info!(
+                    target: "casty::entity::region::task",
+                    group = %self.region.group(),
+                    origin = %label(&origin),
+                    "dropping the sessions of a node that is gone"
+                );
                 self.input(Instant::now(), Input::Expire(origin));
                 self.parts.group.propose(leader, command.into(), Box::new(|_| {}));
             }
@@ -691,7 +734,12 @@ fn read_row(table: &SharedState, entity_type: u32, entity: &EntityId) -> Loaded 
             Loaded::Failed(format!("cannot read the state of `{}`: {error}", label(entity)))
         }
         Err(error) => {
-            tracing::debug!(entity = %label(&entity), error = %line(&error), "cannot read the state of an entity");
+            tracing::debug!(
+                target: "casty::entity::region::task",
+                entity = %label(&entity),
+                error = %line(&error),
+                "cannot read the state of an entity"
+            );
             Loaded::Unreadable
         }
     }

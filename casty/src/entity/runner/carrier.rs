@@ -122,6 +122,7 @@ impl Carrier {
             return;
         }
         tracing::warn!(
+            target: "casty::entity::runner::carrier",
             "attempts of flows did not finish or did not reach their leader in time, and are retried; see `NodeConfig::drain_timeout`"
         );
         self.stage.send_modify(|stage| *stage = Stage::CuttingOff.max(*stage));
@@ -223,7 +224,11 @@ async fn ask_after(mut delay: Duration, patience: Duration, path: &EntityPath, r
         Advice::Drop
     };
     timeout(patience, answered).await.unwrap_or_else(|_| {
-        tracing::warn!(group = %path.group(), "dropped an attempt of a flow, because its group does not answer; it is retried");
+        tracing::warn!(
+            target: "casty::entity::runner::carrier",
+            group = %path.group(),
+            "dropped an attempt of a flow, because its group does not answer; it is retried"
+        );
         Advice::Drop
     })
 }

@@ -122,7 +122,12 @@ impl Core {
         turn.table.visit_keys(&rows_prefix(Space::Posts, None), &mut |key| {
             // If the store has failed, the next page fails too.
             if let Err(error) = add(key) {
-                tracing::error!(%group, error = %line(&error), "cannot read a post; it is not delivered");
+                tracing::error!(
+                    target: "casty::entity::runner::core",
+                    %group,
+                    error = %line(&error),
+                    "cannot read a post; it is not delivered"
+                );
             }
             Ok(true)
         })?;

@@ -83,6 +83,7 @@ impl RunnerMeters {
         if chains > 0 && self.crowded_until.is_none_or(|until| until <= Instant::now()) {
             self.crowded_until = Some(Instant::now() + FAILURE_LOG_PERIOD);
             tracing::warn!(
+                target: "casty::entity::runner::meters",
                 group = %self.group,
                 "too many posts of handlers of posts wait; calls that would begin more of this work get `MailboxFull` until they are handled"
             );
@@ -124,6 +125,7 @@ impl RunnerMeters {
                 _ => format!("the reminder `{}`", String::from_utf8_lossy(&row.name)),
             };
             tracing::warn!(
+                target: "casty::entity::runner::meters",
                 group = %self.group,
                 entity_type = %label(&entity_type),
                 entity = %label(&row.entity),

@@ -130,7 +130,13 @@ impl Passes {
             let unindexed: Vec<_> = unindexed.filter(|stored| cleared.insert(stored.tag)).collect();
             for stored in unindexed {
                 if let Err(Obstacle::Failed(why)) = self.clear_deleted(&stored).await {
-                    tracing::warn!(group = %self.0.group.id(), entity_type = %label(&stored.name), why = %line(&why), "cannot remove the indexed values of deleted entities; the next leader tries again");
+                    tracing::warn!(
+                        target: "casty::entity::runner::pass",
+                        group = %self.0.group.id(),
+                        entity_type = %label(&stored.name),
+                        why = %line(&why),
+                        "cannot remove the indexed values of deleted entities; the next leader tries again"
+                    );
                 }
             }
             if learned.changed().await.is_err() {
@@ -190,7 +196,13 @@ impl Passes {
         match self.pass(wanted, &mut done).await {
             Ok(()) => {
                 if done > 0 {
-                    tracing::info!(%group, entity_type = %label(&wanted.name), entities = done, "the indexes of an entity type are built");
+                    tracing::info!(
+                        target: "casty::entity::runner::pass",
+                        %group,
+                        entity_type = %label(&wanted.name),
+                        entities = done,
+                        "the indexes of an entity type are built"
+                    );
                 }
                 self.0.types.builds().end(group, wanted.tag);
                 (self.0.commit)(vec![Step::Complete { entity_type: wanted.tag, indexes: wanted.indexes.clone() }]);
@@ -201,7 +213,13 @@ impl Passes {
                 false
             }
             Err(Obstacle::Failed(why)) => {
-                tracing::warn!(%group, entity_type = %label(&wanted.name), why = %line(&why), "cannot build an index; it is tried again");
+                tracing::warn!(
+                    target: "casty::entity::runner::pass",
+                    %group,
+                    entity_type = %label(&wanted.name),
+                    why = %line(&why),
+                    "cannot build an index; it is tried again"
+                );
                 note(done, Some(why), true);
                 true
             }

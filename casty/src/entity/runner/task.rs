@@ -111,7 +111,12 @@ impl Task {
                 Ok(pause) => pause,
                 // The store has failed, and the node stops.
                 Err(error) => {
-                    return tracing::error!(group = %self.parts.group.id(), error = %line(&error), "cannot read reminders, keys and posts");
+                    return tracing::error!(
+                        target: "casty::entity::runner::task",
+                        group = %self.parts.group.id(),
+                        error = %line(&error),
+                        "cannot read reminders, keys and posts"
+                    );
                 }
             };
             let paused = async { sleep(pause.unwrap_or_default()).await };
@@ -344,6 +349,7 @@ impl Drop for Task {
         let calls = self.core.unreported_calls();
         if calls > 0 {
             tracing::warn!(
+                target: "casty::entity::runner::task",
                 group = %self.parts.group.id(),
                 calls,
                 "cut off `complete_later` calls or attempts of flows, because this node has lost the group or its majority; they are made again"

@@ -59,7 +59,14 @@ impl RejectionReport {
         let Some(first) = rejected.first().and_then(|position| records.get(*position as usize)) else { return };
         self.counter.increment(rejected.len() as u64);
         if let Some(not_logged) = self.log.admit(rejected.len() as u64) {
-            tracing::info!(group = %self.group, entity = %label(&first.entity), version = first.version, not_logged, "this replica has rejected a committed change");
+            tracing::info!(
+                target: "casty::entity::table::state",
+                group = %self.group,
+                entity = %label(&first.entity),
+                version = first.version,
+                not_logged,
+                "this replica has rejected a committed change"
+            );
         }
     }
 }
@@ -191,7 +198,13 @@ impl GroupState {
                     applied.rejected.push(position);
                 }
                 Some(Err(error)) => {
-                    tracing::error!(entity = %label(&record.entity), version = record.version, error = %line(&error), "cannot apply the change of a record; the record is skipped");
+                    tracing::error!(
+                        target: "casty::entity::table::state",
+                        entity = %label(&record.entity),
+                        version = record.version,
+                        error = %line(&error),
+                        "cannot apply the change of a record; the record is skipped"
+                    );
                     applied.rejected.push(position);
                 }
             }
@@ -237,7 +250,12 @@ impl Machine for SharedState {
             Ok(command) => state.apply_command(&command)?,
             Err(_) if !is_known(command) => return Err(LaterEntry.into()),
             Err(error) => {
-                tracing::error!(index, error = %line(&error), "cannot read a log entry; it is skipped");
+                tracing::error!(
+                    target: "casty::entity::table::state",
+                    index,
+                    error = %line(&error),
+                    "cannot read a log entry; it is skipped"
+                );
                 return Ok(UNREADABLE.into());
             }
         };

@@ -549,15 +549,27 @@ fn warn(declaration: &Declaration, support: &Support) {
     match support {
         Support::Runnable(..) => {}
         Support::NoActor => tracing::warn!(
+            target: "casty::entity::types",
             entity_type = %label(&name),
             actor = %label(&actor),
             "this program does not have an actor that the cluster uses; unless a deploy is under way or was undone, link its crate and `use` it"
         ),
         Support::WrongState(why) => {
-            tracing::warn!(entity_type = %label(&name), actor = %label(&actor), why = %line(&why), "this program cannot read the state of an entity type")
+            tracing::warn!(
+                target: "casty::entity::types",
+                entity_type = %label(&name),
+                actor = %label(&actor),
+                why = %line(&why),
+                "this program cannot read the state of an entity type"
+            )
         }
         Support::NoStore(store) => {
-            tracing::warn!(entity_type = %label(&name), store = %label(&store), "this node does not have the external store of an entity type; add it with `NodeConfig::entity_store`")
+            tracing::warn!(
+                target: "casty::entity::types",
+                entity_type = %label(&name),
+                store = %label(&store),
+                "this node does not have the external store of an entity type; add it with `NodeConfig::entity_store`"
+            )
         }
     }
 }

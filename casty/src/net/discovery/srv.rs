@@ -138,7 +138,12 @@ async fn addresses(resolver: &TokioResolver, (target, port): (Name, u16)) -> Res
 
 fn skipped(target: &Name, error: impl Into<BoxError>) -> BoxError {
     let error = error.into();
-    tracing::debug!(target = %label(&target), error = %line(&error), "skipped a target of SRV records that has no address");
+    tracing::debug!(
+        target: "casty::net::discovery::srv",
+        target = %label(&target),
+        error = %line(&error),
+        "skipped a target of SRV records that has no address"
+    );
     error
 }
 

@@ -110,7 +110,11 @@ impl ClientConnection {
         let _held = self.news.lock();
         let news = news();
         if let Err(error) = self.outbox.push(Kind::NEWS, |out| out.extend_from_slice(&news)) {
-            tracing::debug!(error = %line(&error), "disconnected a client that is too slow to receive news");
+            tracing::debug!(
+                target: "casty::net::gateway::clients",
+                error = %line(&error),
+                "disconnected a client that is too slow to receive news"
+            );
             self.cut.cancel();
         }
     }

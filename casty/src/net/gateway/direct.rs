@@ -137,7 +137,12 @@ impl DirectConnections {
             () = closed.cancelled() => return,
             why = self.connect(node, &address, &closed) => why,
         };
-        tracing::debug!(addr = %label(&address), why = %line(&why), "requests to a node go through the gateway");
+        tracing::debug!(
+            target: "casty::net::gateway::direct",
+            addr = %label(&address),
+            why = %line(&why),
+            "requests to a node go through the gateway"
+        );
         let mut ways = self.ways.lock();
         // After a close, the place may belong to a later connection.
         if closed.is_cancelled() {

@@ -48,10 +48,18 @@ pub(in crate::net) async fn serve(
         () = mesh.stop.cancelled() => return,
     };
     if !matches!(first, Ok(Some(_))) {
-        return tracing::debug!(client = %label(&accepted.hello.member.id), "a client has chosen another node");
+        return tracing::debug!(
+            target: "casty::net::gateway::serve",
+            client = %label(&accepted.hello.member.id),
+            "a client has chosen another node"
+        );
     }
     let Some(client) = arrive(mesh, key, &connection) else { return };
-    tracing::debug!(client = %label(&accepted.hello.member.id), "a client is connected");
+    tracing::debug!(
+        target: "casty::net::gateway::serve",
+        client = %label(&accepted.hello.member.id),
+        "a client is connected"
+    );
     exchange(mesh, accepted, (&client, &connection)).await;
     connection.end();
     let disconnected = client.lock_events().and_then(|events| {
@@ -107,7 +115,11 @@ async fn exchange(
                 Kind::PING => {}
                 Kind::RELAY => {
                     let Some(Envelope { peer, kind, body }) = Envelope::read(body) else {
-                        tracing::debug!(client = %label(&hello.member.id), "dropped a frame that clients may not send");
+                        tracing::debug!(
+                            target: "casty::net::gateway::serve",
+                            client = %label(&hello.member.id),
+                            "dropped a frame that clients may not send"
+                        );
                         continue;
                     };
                     if kind == Kind::ENTITY && !connection.sends_counts() {
@@ -129,7 +141,12 @@ async fn exchange(
                     }
                 }
                 other => {
-                    tracing::debug!(client = %label(&hello.member.id), kind = other.0, "dropped a frame of an unknown kind")
+                    tracing::debug!(
+                        target: "casty::net::gateway::serve",
+                        client = %label(&hello.member.id),
+                        kind = other.0,
+                        "dropped a frame of an unknown kind"
+                    )
                 }
             }
         }
@@ -141,14 +158,23 @@ async fn exchange(
         () = connection.cut.cancelled() => "the client is too slow, has a newer connection, or must use another node".to_owned(),
         () = mesh.stop.cancelled() => "this node is stopping".to_owned(),
     };
-    tracing::debug!(client = %label(&hello.member.id), why = %line(&why), "the connection of a client ended");
+    tracing::debug!(
+        target: "casty::net::gateway::serve",
+        client = %label(&hello.member.id),
+        why = %line(&why),
+        "the connection of a client ended"
+    );
 }
 
 /// Relays a client's frame to another node. If there is no room, this waits, and the client's other frames wait too.
 async fn pass_on(mesh: &Mesh, from: (NodeKey, u64), envelope: Envelope) {
     let Envelope { peer, kind, body } = envelope;
     if !may_be_relayed(kind) {
-        return tracing::debug!(client = %label(&from.0), "dropped a frame that clients may send only to their gateway");
+        return tracing::debug!(
+            target: "casty::net::gateway::serve",
+            client = %label(&from.0),
+            "dropped a frame that clients may send only to their gateway"
+        );
     }
     loop {
         let write = |out: &mut Vec<u8>| Relayed::write(from, true, kind, out, |out| out.extend_from_slice(&body));
@@ -157,7 +183,12 @@ async fn pass_on(mesh: &Mesh, from: (NodeKey, u64), envelope: Envelope) {
             Err(SendFailure::Full { .. }) => mesh.links.room(peer).await,
             // The client has already been notified that the link broke.
             Err(error) => {
-                return tracing::debug!(to = %label(&peer), error = %line(&error), "dropped a frame of a client");
+                return tracing::debug!(
+                    target: "casty::net::gateway::serve",
+                    to = %label(&peer),
+                    error = %line(&error),
+                    "dropped a frame of a client"
+                );
             }
         }
     }
@@ -166,21 +197,34 @@ async fn pass_on(mesh: &Mesh, from: (NodeKey, u64), envelope: Envelope) {
 /// Handles a relayed frame from the node `from`.
 pub(in crate::net) fn relayed(mesh: &Arc<Mesh>, from: NodeKey, frame: Bytes) {
     let Some(Relayed { client: key, nonce, inward, kind, body }) = Relayed::read(frame) else {
-        return tracing::debug!(from = %label(&from), "dropped a relayed frame that cannot be decoded");
+        return tracing::debug!(
+            target: "casty::net::gateway::serve",
+            from = %label(&from),
+            "dropped a relayed frame that cannot be decoded"
+        );
     };
     if !inward {
         let Some(connection) = mesh.clients.connection(key, nonce) else { return };
         if let Err(error) = connection.pass(&*mesh.inbound, key, from, kind, body) {
             // Waiting for this client would block all others. The client connects again and repeats its unanswered
             // requests.
-            tracing::debug!(client = %label(&key), error = %line(&error), "disconnected a client that reads too slowly");
+            tracing::debug!(
+                target: "casty::net::gateway::serve",
+                client = %label(&key),
+                error = %line(&error),
+                "disconnected a client that reads too slowly"
+            );
             connection.cut.cancel();
         }
         return;
     }
     loop {
         let Some(client) = mesh.clients.entry(key) else {
-            return tracing::warn!(from = %label(&from), "dropped a frame of a client: this node knows too many clients");
+            return tracing::warn!(
+                target: "casty::net::gateway::serve",
+                from = %label(&from),
+                "dropped a frame of a client: this node knows too many clients"
+            );
         };
         let Some(_events) = client.lock_events().inspect(|events| match events.relayed_through(nonce, from) {
             Arrival::Unchanged => mesh.inbound.frame(key, kind, body.clone()),
@@ -223,7 +267,12 @@ impl Mesh {
         match decode(body) {
             Ok(Departed { client, nonce }) => self.disconnected_from(client, from, Some(nonce)),
             Err(error) => {
-                tracing::debug!(from = %label(&from), error = %line(&error), "dropped a notification that cannot be decoded")
+                tracing::debug!(
+                    target: "casty::net::gateway::serve",
+                    from = %label(&from),
+                    error = %line(&error),
+                    "dropped a notification that cannot be decoded"
+                )
             }
         }
     }

@@ -230,7 +230,11 @@ impl GatewayLink {
             outbox.seal();
         }
         if timeout(FLUSH_MAX, self.shared.done.cancelled()).await.is_err() {
-            tracing::warn!(after = ?FLUSH_MAX, "the client shut down before all queued frames were sent");
+            tracing::warn!(
+                target: "casty::net::gateway::uplink",
+                after = ?FLUSH_MAX,
+                "the client shut down before all queued frames were sent"
+            );
         }
         self.shared.stop.cancel();
         self.shared.done.cancelled().await;
@@ -257,7 +261,11 @@ impl Shared {
                 let started = Instant::now();
                 let (why, lost) = self.exchange(dialled).await;
                 self.disconnected(lost);
-                tracing::info!(why = %line(&why), "the connection to the cluster ended");
+                tracing::info!(
+                    target: "casty::net::gateway::uplink",
+                    why = %line(&why),
+                    "the connection to the cluster ended"
+                );
                 // If the nodes have returned as a new cluster, the client needs a second connection to join it.
                 if std::mem::take(&mut was_unreachable) || started.elapsed() >= GOOD_AFTER {
                     backoff.reset();
@@ -361,14 +369,25 @@ impl Shared {
                     Kind::NEWS => match decode(&body) {
                         Ok(news) => self.apply_news(news, &member),
                         Err(error) => {
-                            tracing::warn!(error = %line(&error), "dropped news of the cluster that cannot be decoded")
+                            tracing::warn!(
+                                target: "casty::net::gateway::uplink",
+                                error = %line(&error),
+                                "dropped news of the cluster that cannot be decoded"
+                            )
                         }
                     },
                     Kind::RELAY => match Envelope::read(body) {
                         Some(Envelope { peer, kind, body }) => self.dialler.inbound.frame(peer, kind, body),
-                        None => tracing::warn!("dropped a frame that clients may not receive"),
+                        None => tracing::warn!(
+                            target: "casty::net::gateway::uplink",
+                            "dropped a frame that clients may not receive"
+                        ),
                     },
-                    other => tracing::debug!(kind = other.0, "dropped a frame of an unknown kind"),
+                    other => tracing::debug!(
+                        target: "casty::net::gateway::uplink",
+                        kind = other.0,
+                        "dropped a frame of an unknown kind"
+                    ),
                 }
             }
             Ok::<(), FrameError>(())
@@ -398,7 +417,11 @@ impl Shared {
                 gone.into_iter().for_each(|key| self.down(key));
                 members.into_iter().for_each(|member| self.up(member));
                 linked.into_iter().for_each(|key| self.linked(key));
-                tracing::info!(node = %label(&through), "connected to the cluster");
+                tracing::info!(
+                    target: "casty::net::gateway::uplink",
+                    node = %label(&through),
+                    "connected to the cluster"
+                );
                 *self.failure.lock() = None;
                 self.through.send_replace(Some(through.clone()));
             }

@@ -152,7 +152,12 @@ impl Membership {
         while let Some((to, packet)) = self.requests.to_send() {
             let sent = self.mesh.links.send(to.key, Lane::Control, Kind::GOSSIP, |out| out.extend_from_slice(&packet));
             if let Err(error) = sent {
-                tracing::trace!(peer = %label(&to), error = %line(&error), "a packet of the membership protocol was not sent");
+                tracing::trace!(
+                    target: "casty::net::membership::task",
+                    peer = %label(&to),
+                    error = %line(&error),
+                    "a packet of the membership protocol was not sent"
+                );
             }
         }
         let mut changed = false;
@@ -186,7 +191,11 @@ impl Membership {
     fn is_change(&self, notification: &OwnedNotification<Member>) -> bool {
         match notification {
             OwnedNotification::Rejoin(me) => {
-                tracing::warn!(me = %label(&me), "this node was declared down and has rejoined; check its load and its network");
+                tracing::warn!(
+                    target: "casty::net::membership::task",
+                    me = %label(&me),
+                    "this node was declared down and has rejoined; check its load and its network"
+                );
                 // Or the others know a later incarnation. Then the seeds say so.
                 self.mesh.seeds.ask_again();
                 false
@@ -204,11 +213,11 @@ impl Membership {
         let before = self.mesh.view.send_replace(after.clone());
         self.mesh.with_peers(|peers| peers.set_alive(&after));
         for member in gone(&before, &after) {
-            tracing::debug!(member = %label(&member), "member down");
+            tracing::debug!(target: "casty::net::membership::task", member = %label(&member), "member down");
             self.mesh.notify(PeerEvent::MemberDown(member.clone()));
         }
         for member in joined(&before, &after) {
-            tracing::debug!(member = %label(&member), "member up");
+            tracing::debug!(target: "casty::net::membership::task", member = %label(&member), "member up");
             self.mesh.notify(PeerEvent::MemberUp(member.clone()));
         }
         moved(&before, &after).for_each(|member| self.mesh.notify_of_address(member));

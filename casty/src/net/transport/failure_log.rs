@@ -37,9 +37,19 @@ impl FailureLog {
 
     fn log_after(&self, patience: Duration, peer: &str, what: &str, error: &impl Display) {
         if self.is_new(peer, error.to_string(), patience, Instant::now()) {
-            tracing::warn!(peer = %label(&peer), error = %line(&error), "{what}");
+            tracing::warn!(
+                target: "casty::net::transport::failure_log",
+                peer = %label(&peer),
+                error = %line(&error),
+                "{what}"
+            );
         } else {
-            tracing::debug!(peer = %label(&peer), error = %line(&error), "{what}");
+            tracing::debug!(
+                target: "casty::net::transport::failure_log",
+                peer = %label(&peer),
+                error = %line(&error),
+                "{what}"
+            );
         }
     }
 

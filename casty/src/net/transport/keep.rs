@@ -37,7 +37,12 @@ pub(crate) async fn keep(mesh: Arc<Mesh>, key: NodeKey) {
             Ok(()) => {}
             // The address may have been given to a node that is about to join another cluster. Only a restarted node is expected here.
             Err(HandshakeError::OtherNode { found, .. }) if found.id != target.member.id => {
-                tracing::debug!(addr = %label(&target.member.addr), found = %label(&found), "another node answered");
+                tracing::debug!(
+                    target: "casty::net::transport::keep",
+                    addr = %label(&target.member.addr),
+                    found = %label(&found),
+                    "another node answered"
+                );
             }
             Err(error) => handle_dial_error(&mesh, &target.member.addr, &error).await,
         }
@@ -106,12 +111,22 @@ fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
     }
     match error {
         HandshakeError::OtherNode { found, .. } => {
-            tracing::debug!(addr = %label(&addr), error = %line(&error), "another node or incarnation answered");
+            tracing::debug!(
+                target: "casty::net::transport::keep",
+                addr = %label(&addr),
+                error = %line(&error),
+                "another node or incarnation answered"
+            );
             mesh.with_peers(|peers| peers.introduce((**found).clone(), Instant::now()));
         }
         HandshakeError::Superseded { newest, .. } if newest.id == mesh.me.id => mesh.supersede(newest),
         HandshakeError::StaleLink | HandshakeError::Busy | HandshakeError::Leaving => {
-            tracing::debug!(addr = %label(&addr), error = %line(&error), "the peer refused the connection for now");
+            tracing::debug!(
+                target: "casty::net::transport::keep",
+                addr = %label(&addr),
+                error = %line(&error),
+                "the peer refused the connection for now"
+            );
         }
         error if error.is_broken() => mesh.failures.log_broken(addr, "cannot link to a peer", error),
         error => mesh.failures.log(addr, "cannot link to a peer", error),

@@ -47,7 +47,7 @@ impl Link {
         if mesh.leaving.is_cancelled() {
             lanes.seal();
         }
-        tracing::debug!(peer = %label(&peer), version, "linked");
+        tracing::debug!(target: "casty::net::transport::link", peer = %label(&peer), version, "linked");
         mesh.notify(PeerEvent::LinkUp(key));
         // This fails if the membership task has ended. Then the event no longer matters.
         let _ = mesh.gossip.send(Input::LinkUp(peer.clone())).await;
@@ -73,7 +73,11 @@ impl Link {
         let writing = async {
             tokio::select! {
                 biased;
-                () = over.cancelled() => tracing::debug!(peer = %label(&peer), "the link ended"),
+                () = over.cancelled() => tracing::debug!(
+                    target: "casty::net::transport::link",
+                    peer = %label(&peer),
+                    "the link ended"
+                ),
                 end = write_lanes(&mesh, &lanes, control, bulk) => match end {
                     // The peer closes the connections once it has read everything. If this side closed them first,
                     // frames in transit could be lost.
@@ -81,7 +85,12 @@ impl Link {
                         written.cancel();
                         over.cancelled().await;
                     }
-                    Err(error) => tracing::debug!(peer = %label(&peer), error = %line(&error), "the link broke"),
+                    Err(error) => tracing::debug!(
+                        target: "casty::net::transport::link",
+                        peer = %label(&peer),
+                        error = %line(&error),
+                        "the link broke"
+                    ),
                 }
             }
             drop(open);

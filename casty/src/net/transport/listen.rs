@@ -60,7 +60,12 @@ async fn serve(mesh: Arc<Mesh>, stream: Box<dyn Stream>, from: String, slot: Slo
             }
             // A node that starts gives up some connections, and so does a probe of the port.
             return match error.is_broken() {
-                true => tracing::debug!(peer = %label(&from), error = %line(&error), "a handshake failed"),
+                true => tracing::debug!(
+                    target: "casty::net::transport::listen",
+                    peer = %label(&from),
+                    error = %line(&error),
+                    "a handshake failed"
+                ),
                 false => mesh.refusals.log(host(&from), "a handshake failed", &error),
             };
         }
@@ -163,7 +168,11 @@ async fn link(mesh: &Arc<Mesh>, mut accepted: AcceptedConnection, from: &str, no
             Link { mesh: mesh.clone(), peer, control: accepted.into(), bulk, over: cut }.carry().await;
         }
         Err(HandshakeError::StaleLink) => {
-            tracing::debug!(peer = %label(&peer), "an incoming link was replaced or broke before it was open")
+            tracing::debug!(
+                target: "casty::net::transport::listen",
+                peer = %label(&peer),
+                "an incoming link was replaced or broke before it was open"
+            )
         }
         Err(error) if error.is_broken() => mesh.failures.log_broken(&addr, "a handshake failed", &error),
         Err(error) => mesh.failures.log(&addr, "a handshake failed", &error),
@@ -257,7 +266,13 @@ async fn refuse(mesh: &Mesh, accepted: &mut AcceptedConnection, from: &str, reas
         | HandshakeError::Busy
         | HandshakeError::Leaving
         | HandshakeError::OtherNode { .. }) => {
-            tracing::debug!(peer = %label(&peer), error = %line(&error), told = sent.is_ok(), "refused a peer");
+            tracing::debug!(
+                target: "casty::net::transport::listen",
+                peer = %label(&peer),
+                error = %line(&error),
+                told = sent.is_ok(),
+                "refused a peer"
+            );
         }
         error => mesh.refusals.log(host(from), "refused a peer", &error),
     }

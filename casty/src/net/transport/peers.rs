@@ -239,7 +239,12 @@ impl PeerTable {
         }
         let full = self.peers.len() >= PEERS_MAX;
         if full && !self.peers.contains_key(&member.key) {
-            tracing::debug!(member = %label(&member), known = self.peers.len(), "a peer was ignored: the peer table is full");
+            tracing::debug!(
+                target: "casty::net::transport::peers",
+                member = %label(&member),
+                known = self.peers.len(),
+                "a peer was ignored: the peer table is full"
+            );
             return None;
         }
         let new = || Peer {

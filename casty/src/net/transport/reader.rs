@@ -69,13 +69,22 @@ impl LaneReader {
         match next.and_then(|next| next.map(|frame| self.decompressed(frame)).transpose()) {
             Ok(Some(frame)) => Next::Frame(frame),
             Ok(None) => {
-                tracing::debug!(peer = %label(&self.from), "the peer closed its link");
+                tracing::debug!(
+                    target: "casty::net::transport::reader",
+                    peer = %label(&self.from),
+                    "the peer closed its link"
+                );
                 Next::Closed
             }
             Err(error) => {
                 // While this node leaves, a peer may close the connection at any point.
                 if self.mesh.leaving.is_cancelled() {
-                    tracing::debug!(peer = %label(&self.from), error = %line(&error), "the link ended");
+                    tracing::debug!(
+                        target: "casty::net::transport::reader",
+                        peer = %label(&self.from),
+                        error = %line(&error),
+                        "the link ended"
+                    );
                 } else {
                     self.mesh.failures.log(&self.from.addr, "closed the link with a peer", &error);
                 }

@@ -35,8 +35,19 @@ impl RefusalLog {
     /// Logs that a connection from an address was refused or failed.
     pub(crate) fn log(&self, from: &str, what: &str, error: &HandshakeError) {
         match self.0.lock().count(from, error, Instant::now()) {
-            Some(times) => tracing::warn!(peer = %label(&from), error = %line(error), times, "{what}"),
-            None => tracing::debug!(peer = %label(&from), error = %line(error), "{what}"),
+            Some(times) => tracing::warn!(
+                target: "casty::net::transport::refusal_log",
+                peer = %label(&from),
+                error = %line(error),
+                times,
+                "{what}"
+            ),
+            None => tracing::debug!(
+                target: "casty::net::transport::refusal_log",
+                peer = %label(&from),
+                error = %line(error),
+                "{what}"
+            ),
         }
     }
 }

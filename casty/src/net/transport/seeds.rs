@@ -146,7 +146,13 @@ async fn follow_seed(mesh: &Arc<Mesh>, addr: &str) {
     let mut backoff = mesh.timings.backoff();
     while !mesh.leaving.is_cancelled() {
         match ask(mesh, addr).await {
-            Ok(None) => return tracing::debug!(addr = %label(&addr), "this node is its own seed"),
+            Ok(None) => {
+                return tracing::debug!(
+                    target: "casty::net::transport::seeds",
+                    addr = %label(&addr),
+                    "this node is its own seed"
+                );
+            }
             Ok(Some(member)) => {
                 let key = member.key;
                 mesh.seeds.members.lock().insert(addr.to_owned(), member.clone());
@@ -206,6 +212,7 @@ async fn choose_cluster(mesh: &Mesh) {
     if mesh.cluster_id() != Some(id) {
         if clusters > 1 {
             tracing::warn!(
+                target: "casty::net::transport::seeds",
                 known = clusters,
                 cluster = format!("{id:016x}"),
                 "the seeds belong to different clusters of the same name; this node joins the one to which most of them belong"

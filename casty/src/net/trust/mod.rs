@@ -33,11 +33,15 @@ impl Trust {
         }
         if settings.tls.as_ref().is_some_and(Tls::is_insecure) {
             tracing::warn!(
+                target: "casty::net::trust",
                 secret = settings.secret.is_some(),
                 "links are not encrypted, because `Tls::insecure()` is set: anyone on the network can read and change their data"
             );
         } else if settings.tls.is_none() {
-            tracing::info!("nodes authenticate each other with a shared secret, but links are not encrypted");
+            tracing::info!(
+                target: "casty::net::trust",
+                "nodes authenticate each other with a shared secret, but links are not encrypted"
+            );
         }
         let nonces = if settings.nonces_from_seed { Nonces::seeded(settings.seed) } else { Nonces::System };
         let secret = if settings.secret.is_some() { Features::SECRET } else { Features::default() };

@@ -102,7 +102,11 @@ impl HandOver {
         let deadline = (Instant::now() + patience).min(began + patience * 3 / 2);
         carrier.close();
         if !carrier.is_empty() {
-            tracing::info!(allowed = ?patience, "waiting for running attempts of flows before this node stops");
+            tracing::info!(
+                target: "casty::node::cluster::hand_over",
+                allowed = ?patience,
+                "waiting for running attempts of flows before this node stops"
+            );
         }
 
         let mut is_first = true;
@@ -217,7 +221,12 @@ impl HandOver {
             let Some(to) = self.successor(group, &tried) else { return };
             tried.insert(to);
             if let Err(error) = self.replicas.transfer(group, to).await {
-                tracing::debug!(group = %group.id(), error = %line(&error), "cannot hand a leadership over; trying another node");
+                tracing::debug!(
+                    target: "casty::node::cluster::hand_over",
+                    group = %group.id(),
+                    error = %line(&error),
+                    "cannot hand a leadership over; trying another node"
+                );
             }
         }
     }
@@ -255,6 +264,7 @@ impl HandOver {
             && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err()
         {
             tracing::error!(
+                target: "casty::node::cluster::hand_over",
                 "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
             );
         }
@@ -284,7 +294,10 @@ impl HandOver {
             if !self.core.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.core.me(), reaches)) {
                 possible_at = Instant::now();
             } else if possible_at.elapsed() >= ABSENT_MAX {
-                return tracing::warn!("groups lose their majority with this node, because another one is unreachable");
+                return tracing::warn!(
+                    target: "casty::node::cluster::hand_over",
+                    "groups lose their majority with this node, because another one is unreachable"
+                );
             }
             self.reconciler.set_rescues(true);
             if verdict.is_none() {

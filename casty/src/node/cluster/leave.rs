@@ -85,7 +85,11 @@ impl Patience {
         }
         if now.duration_since(self.reported) >= REPORT_PERIOD {
             self.reported = now;
-            tracing::info!(groups = seen.0, "leaving the cluster: these groups still count on this node");
+            tracing::info!(
+                target: "casty::node::cluster::leave",
+                groups = seen.0,
+                "leaving the cluster: these groups still count on this node"
+            );
         }
         now.duration_since(self.since) < departure.leave_patience
     }
@@ -118,9 +122,16 @@ impl Departure {
         let mut patience = Patience::begin(self);
         let answer = self.ask_to_leave(&mut patience).await?;
         if matches!(answer, Answer::Leaves) {
-            tracing::info!("leaving the cluster; other nodes take over the replicas of this node");
+            tracing::info!(
+                target: "casty::node::cluster::leave",
+                "leaving the cluster; other nodes take over the replicas of this node"
+            );
             if let Some(warning) = self.core.topology().and_then(|now| lost_redundancy(&now, self.core.me())) {
-                tracing::warn!(reason = %line(&warning), "the cluster loses redundancy with this node");
+                tracing::warn!(
+                    target: "casty::node::cluster::leave",
+                    reason = %line(&warning),
+                    "the cluster loses redundancy with this node"
+                );
             }
             self.wait_for_replacement(&mut patience).await?;
         }
@@ -129,7 +140,11 @@ impl Departure {
         if !matches!(answer, Answer::Last)
             && let Err(error) = self.admission.record.end().await
         {
-            tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
+            tracing::error!(
+                target: "casty::node::cluster::leave",
+                error = %line(&error),
+                "cannot store that this incarnation has ended; the next start will find out from the cluster"
+            );
         }
         Ok(())
     }

@@ -153,6 +153,7 @@ impl Marks {
             return OutdatedFolder;
         }
         tracing::error!(
+            target: "casty::node::cluster::marks",
             "the data directory of this node is an old copy, and lacks votes and writes that the cluster counts on; the node \
              stops, and repairs itself at its next start if the other nodes allow it"
         );
@@ -160,7 +161,11 @@ impl Marks {
         // The copy may be from before the directory named its member.
         check_named(folder.set_member(member));
         if let Err(error) = folder.note_outdated() {
-            tracing::error!(error = %line(&error), "cannot note that the data directory is an old copy; replace this node");
+            tracing::error!(
+                target: "casty::node::cluster::marks",
+                error = %line(&error),
+                "cannot note that the data directory is an old copy; replace this node"
+            );
         }
         OutdatedFolder
     }
@@ -169,7 +174,11 @@ impl Marks {
 /// Warns if the member could not be written. Returns whether it was.
 fn check_named(written: io::Result<()>) -> bool {
     if let Err(error) = &written {
-        tracing::warn!(error = %line(error), "cannot write the file `member`, without which this node cannot repair itself; check the disk");
+        tracing::warn!(
+            target: "casty::node::cluster::marks",
+            error = %line(error),
+            "cannot write the file `member`, without which this node cannot repair itself; check the disk"
+        );
     }
     written.is_ok()
 }

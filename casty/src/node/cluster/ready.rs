@@ -53,7 +53,7 @@ impl ReadyCheck {
                 return Ok(());
             };
             if checks.is_multiple_of(READY_LOG_PERIOD) {
-                tracing::info!(missing, "waiting for the cluster");
+                tracing::info!(target: "casty::node::cluster::ready", missing, "waiting for the cluster");
             }
         }
     }
@@ -92,9 +92,15 @@ impl ReadyCheck {
         let Some(missing) = self.missing().filter(|_| !self.core.readiness().is_stopping()) else { return };
         let after = begun.elapsed().as_secs();
         if self.admission.charter().is_some() {
-            return tracing::warn!(missing, after, "this node still waits for its cluster");
+            return tracing::warn!(
+                target: "casty::node::cluster::ready",
+                missing,
+                after,
+                "this node still waits for its cluster"
+            );
         }
         tracing::warn!(
+            target: "casty::node::cluster::ready",
             missing,
             after,
             expects = %line(&self.admission.describe_expectations()),

@@ -160,7 +160,11 @@ impl Replicas {
         let (_held, id) = (self.placing.lock().await, group.id());
         let is_open = self.core.host().group(id).is_some_and(|open| Arc::ptr_eq(&open, group));
         let Some(topology) = self.core.topology().filter(|_| is_open) else { return Ok(None) };
-        tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
+        tracing::warn!(
+            target: "casty::node::cluster::replicas",
+            group = %id,
+            "the group has lost changes that this node has applied; the node drops its copy and gets another one"
+        );
         let has_entities = topology.followers(id).is_none();
         let lost = group.last().map(|last| last.term);
         self.remove_region(id);
@@ -189,7 +193,11 @@ impl Replicas {
             let (group, open) = (*group, self.core.host().group(*group));
             match open {
                 None if placement.has(self.core.me()) && !group.is_child() => {
-                    tracing::info!(%group, "this node takes a replica of the group");
+                    tracing::info!(
+                        target: "casty::node::cluster::replicas",
+                        %group,
+                        "this node takes a replica of the group"
+                    );
                     self.open(group).await;
                 }
                 // The node opened the group because of an outdated topology from its own store. No leader has sent an entry, so
@@ -227,11 +235,20 @@ impl Replicas {
                 return;
             }
             if self.core.host().group(group).is_some() {
-                tracing::info!(%group, "this node drops its replica of the group");
+                tracing::info!(
+                    target: "casty::node::cluster::replicas",
+                    %group,
+                    "this node drops its replica of the group"
+                );
                 self.close_data_group(group).await;
             }
             if let Err(error) = durably(|done| self.core.stores().forget(group, done)).await {
-                return tracing::error!(%group, error = %line(&error), "cannot delete a replica that is no longer needed");
+                return tracing::error!(
+                    target: "casty::node::cluster::replicas",
+                    %group,
+                    error = %line(&error),
+                    "cannot delete a replica that is no longer needed"
+                );
             }
         }
         self.proposals.agree(&Command::LetGo { group, node: self.core.me() }, deadline).await;
@@ -304,7 +321,11 @@ impl Replicas {
     pub(crate) async fn open_child(self: Arc<Self>, child: GroupId) {
         let held = self.placing.lock().await;
         if self.core.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
-            tracing::info!(group = %child, "this node takes a replica of the group");
+            tracing::info!(
+                target: "casty::node::cluster::replicas",
+                group = %child,
+                "this node takes a replica of the group"
+            );
             self.open(child).await;
             drop(held);
             if self.core.host().group(child).is_none() {
@@ -319,7 +340,12 @@ impl Replicas {
         if let Err(error) = self.try_open(id, &[]).await
             && !self.core.readiness().stops()
         {
-            tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again later");
+            tracing::error!(
+                target: "casty::node::cluster::replicas",
+                group = %id,
+                error = %line(&error),
+                "cannot start a group; the node tries again later"
+            );
         }
     }
 

@@ -50,7 +50,12 @@ impl Parent for Splitter {
                 return Ok(());
             }
             let child = self.create(&core, &replicas, id, child, birth).await?;
-            tracing::debug!(group = %self.group, child = %id, "this node has split its replica of the group");
+            tracing::debug!(
+                target: "casty::node::cluster::splitting",
+                group = %self.group,
+                child = %id,
+                "this node has split its replica of the group"
+            );
             if parent.status().leader.is_some_and(|leader| leader.node == core.me()) {
                 replicas.campaign_if_first(child, &[core.me()]);
             }

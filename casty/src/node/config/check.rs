@@ -72,11 +72,19 @@ impl NodeConfig {
     /// have them.
     pub(in crate::node) fn clamp(&mut self) {
         if self.drain_timeout > DRAIN_TIMEOUT_MAX {
-            tracing::warn!(allowed = ?DRAIN_TIMEOUT_MAX, "`drain_timeout` is too long, so the node uses the longest allowed time");
+            tracing::warn!(
+                target: "casty::node::config::check",
+                allowed = ?DRAIN_TIMEOUT_MAX,
+                "`drain_timeout` is too long, so the node uses the longest allowed time"
+            );
             self.drain_timeout = DRAIN_TIMEOUT_MAX;
         }
         if self.audit_keep < AUDIT_KEEP_MIN {
-            tracing::warn!(allowed = ?AUDIT_KEEP_MIN, "`audit_keep` is too short, so the node uses the shortest allowed time; set how long to keep changes, such as 90d");
+            tracing::warn!(
+                target: "casty::node::config::check",
+                allowed = ?AUDIT_KEEP_MIN,
+                "`audit_keep` is too short, so the node uses the shortest allowed time; set how long to keep changes, such as 90d"
+            );
             self.audit_keep = AUDIT_KEEP_MIN;
         }
     }

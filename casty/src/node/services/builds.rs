@@ -33,7 +33,11 @@ pub(crate) fn default_label() -> Option<Arc<str>> {
     let read = || match hash_executable() {
         Ok(hash) => Some(format!("{:08x}", hash >> 32).into()),
         Err(error) => {
-            tracing::warn!(error = %line(&error), "cannot read the executable file, so this build has no label; set `build`");
+            tracing::warn!(
+                target: "casty::node::services::builds",
+                error = %line(&error),
+                "cannot read the executable file, so this build has no label; set `build`"
+            );
             None
         }
     };

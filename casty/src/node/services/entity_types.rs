@@ -296,6 +296,7 @@ impl Declarations {
                 if self.core.level() < Level::BACK_TO {
                     if agreed.state.len() > 1 {
                         tracing::warn!(
+                            target: "casty::node::services::entity_types",
                             entity_type = %label(&ours.name),
                             version,
                             "this version is one-way until the cluster has risen to the level of casty 0.1.2, which stores `back_to`"
@@ -312,6 +313,7 @@ impl Declarations {
                 self.entity_types.learn_back_to(ours.tag(), version, back_to);
             } else {
                 tracing::warn!(
+                    target: "casty::node::services::entity_types",
                     entity_type = %label(&ours.name),
                     version,
                     "this version adds variants, so it is one-way until the cluster has risen to the level of casty 0.1.3"
@@ -369,7 +371,11 @@ impl Declarations {
             let mut proposed = self.entity_types.extended(&stored, with_schemas).map_err(refused)?;
             fits(&proposed)?;
             if encode(&proposed.schemas).map_or(usize::MAX, |encoded| encoded.len()) > SCHEMAS_BYTES_MAX {
-                tracing::warn!(entity_type = %label(&ours.name), "the schemas of a state are too large to store, so edits of nested types may not be noticed");
+                tracing::warn!(
+                    target: "casty::node::services::entity_types",
+                    entity_type = %label(&ours.name),
+                    "the schemas of a state are too large to store, so edits of nested types may not be noticed"
+                );
                 proposed.schemas.clone_from(&stored.schemas);
             }
             let declaration = proposed.clone();
@@ -435,12 +441,21 @@ impl Declarations {
             for declaration in self.entity_types.incomplete(level) {
                 match self.declare(&declaration, EntityOptions::default()).await {
                     Ok(()) => {
-                        tracing::info!(entity_type = %label(&declaration.name), "the cluster has stored the shape of this program's state")
+                        tracing::info!(
+                            target: "casty::node::services::entity_types",
+                            entity_type = %label(&declaration.name),
+                            "the cluster has stored the shape of this program's state"
+                        )
                     }
                     Err(error) => {
                         // Other errors would only repeat.
                         is_complete &= !matches!(error, EntityTypeError::Unavailable { .. });
-                        tracing::warn!(entity_type = %label(&declaration.name), error = %line(&error), "cannot declare the state of this program");
+                        tracing::warn!(
+                            target: "casty::node::services::entity_types",
+                            entity_type = %label(&declaration.name),
+                            error = %line(&error),
+                            "cannot declare the state of this program"
+                        );
                     }
                 }
             }

@@ -99,9 +99,18 @@ impl Upgrades {
         self.core.tasks().spawn(async move {
             let Level { number, release } = &level;
             if upgrades.core.stores().level().is_none_or(|(stored, _)| stored < *number) {
-                tracing::info!(level = number, release = %label(release), "closing the files of this node to earlier releases of casty");
+                tracing::info!(
+                    target: "casty::node::services::level",
+                    level = number,
+                    release = %label(release),
+                    "closing the files of this node to earlier releases of casty"
+                );
                 if let Err(error) = durably(|done| upgrades.core.stores().rise(*number, release, done)).await {
-                    tracing::error!(error = %line(&error), "cannot write the level of the cluster into the files of this node");
+                    tracing::error!(
+                        target: "casty::node::services::level",
+                        error = %line(&error),
+                        "cannot write the level of the cluster into the files of this node"
+                    );
                     return;
                 }
             }

@@ -134,7 +134,11 @@ impl NameService {
             if address.is_none_or(|address| (address.node, address.number) != (self.core.me(), number)) {
                 return;
             }
-            tracing::warn!(name = %label(&name), "cannot release the name of a stopped actor yet; it stays taken until the cluster answers");
+            tracing::warn!(
+                target: "casty::node::services::names",
+                name = %label(&name),
+                "cannot release the name of a stopped actor yet; it stays taken until the cluster answers"
+            );
         }
     }
 }

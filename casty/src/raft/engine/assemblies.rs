@@ -120,7 +120,13 @@ impl Mesh {
         chunk: Chunk,
     ) -> Option<Response> {
         if !chunk.is_intact() {
-            tracing::warn!(%group, from = %label(&from), number = chunk.number, "received a damaged snapshot chunk");
+            tracing::warn!(
+                target: "casty::raft::engine::assemblies",
+                %group,
+                from = %label(&from),
+                number = chunk.number,
+                "received a damaged snapshot chunk"
+            );
             return Some(Response::Damaged);
         }
         let slot = self.assemblies.slot(group);
@@ -129,8 +135,16 @@ impl Mesh {
         if chunk.number == 0 && open.as_ref().is_none_or(newer) {
             // A new transfer replaces an older one.
             let staged = open_group.replica.stage().await;
-            let staged =
-                staged.map_err(|why| tracing::error!(%group, why = %line(&why), "cannot receive a snapshot")).ok()?;
+            let staged = staged
+                .map_err(|why| {
+                    tracing::error!(
+                        target: "casty::raft::engine::assemblies",
+                        %group,
+                        why = %line(&why),
+                        "cannot receive a snapshot"
+                    )
+                })
+                .ok()?;
             *open = Some(Assembly::new(from, &chunk, staged));
         }
         let fits = |open: &&mut Assembly| open.from == from && open.transfer == chunk.transfer;
@@ -148,7 +162,13 @@ impl Mesh {
         match assembly.take(chunk, open_group, self.settings.snapshot_bytes_max).await {
             Ok(response) => Some(response),
             Err(why) => {
-                tracing::error!(%group, from = %label(&from), why = %line(&why), "cannot receive a snapshot");
+                tracing::error!(
+                    target: "casty::raft::engine::assemblies",
+                    %group,
+                    from = %label(&from),
+                    why = %line(&why),
+                    "cannot receive a snapshot"
+                );
                 *open = None;
                 None
             }

@@ -144,6 +144,7 @@ impl Engine {
                 if found.may_lack_writes {
                     self.set_unrecorded_loss(Some(found.end.term));
                     tracing::error!(
+                        target: "casty::raft::engine::forgotten",
                         group = %self.group,
                         "most replicas may lack their latest writes, after a loss of power or damage on a disk; the group continues from the \
                          most recent replica, and the last acknowledged changes may be missing"

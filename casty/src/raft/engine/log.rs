@@ -244,6 +244,7 @@ impl RaftLogStorage<TypeConfig> for LogAdapter {
         if let Some(end) = self.store.bounds()?.last.filter(|end| Some(end.index) > last) {
             let index = last.map_or(0, |last| last + 1);
             tracing::info!(
+                target: "casty::raft::engine::log",
                 group = %self.group,
                 term = end.term,
                 index,

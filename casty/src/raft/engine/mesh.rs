@@ -226,7 +226,13 @@ impl Mesh {
         match Envelope::decode(&body) {
             Ok(envelope) => self.serve(from, envelope),
             Err(why) => {
-                tracing::warn!(from = %label(&from), bytes = body.len(), why = %line(&why), "dropped a malformed consensus frame")
+                tracing::warn!(
+                    target: "casty::raft::engine::mesh",
+                    from = %label(&from),
+                    bytes = body.len(),
+                    why = %line(&why),
+                    "dropped a malformed consensus frame"
+                )
             }
         }
     }

@@ -343,7 +343,12 @@ impl Engine {
     pub(super) async fn shutdown(&self) {
         self.close();
         if let Err(why) = quiet(self.core.raft.shutdown()).await {
-            tracing::error!(group = %self.group, why = %line(&why), "cannot stop a group cleanly");
+            tracing::error!(
+                target: "casty::raft::engine",
+                group = %self.group,
+                why = %line(&why),
+                "cannot stop a group cleanly"
+            );
         }
     }
 

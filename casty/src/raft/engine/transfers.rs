@@ -222,7 +222,11 @@ impl Transfer {
     async fn read_ahead(self: &Arc<Self>, replica: &Replica, parts: usize) -> Result<(), TransferError> {
         let transfer = self.clone();
         replica.run(move || Ok(transfer.source.lock().fill(parts)?)).await.map_err(|why| {
-            tracing::error!(why = %line(&why), "cannot read the state of a group; a follower does not catch up");
+            tracing::error!(
+                target: "casty::raft::engine::transfers",
+                why = %line(&why),
+                "cannot read the state of a group; a follower does not catch up"
+            );
             TransferError::MustRestart
         })
     }
@@ -243,7 +247,12 @@ impl Mesh {
             Some(transfer) => transfer,
             None => {
                 let snapshot = replica.create_snapshot().await.map_err(|why| {
-                    tracing::error!(%group, why = %line(&why), "cannot take a snapshot of the machine; a follower does not catch up");
+                    tracing::error!(
+                        target: "casty::raft::engine::transfers",
+                        %group,
+                        why = %line(&why),
+                        "cannot take a snapshot of the machine; a follower does not catch up"
+                    );
                     "the machine returned no snapshot"
                 })?;
                 replica.transfers.begin(to, self.next_id(), snapshot, self.settings.snapshot_chunk_bytes)

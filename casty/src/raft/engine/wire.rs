@@ -164,7 +164,12 @@ impl Envelope {
         let before = out.len();
         if let Err(why) = codec::encode_into(self, out) {
             out.truncate(before);
-            tracing::error!(group = %self.group, why = %line(&why), "cannot encode a consensus frame");
+            tracing::error!(
+                target: "casty::raft::engine::wire",
+                group = %self.group,
+                why = %line(&why),
+                "cannot encode a consensus frame"
+            );
         }
     }
 

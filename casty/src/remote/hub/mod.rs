@@ -190,12 +190,23 @@ impl Hub {
             Some(Ok(())) => {}
             None | Some(Err(SendFailure::Full { .. })) => {
                 if !self.backlog.add_message(to, message.clone()) {
-                    tracing::warn!(to = %label(&to), word = %line(&format_args!("{message:?}")), "dropped a message about an actor: too many messages wait for room on the link");
+                    tracing::warn!(
+                        target: "casty::remote::hub",
+                        to = %label(&to),
+                        word = %line(&format_args!("{message:?}")),
+                        "dropped a message about an actor: too many messages wait for room on the link"
+                    );
                 }
                 self.wait_for_room(to);
             }
             Some(Err(error)) => {
-                tracing::debug!(to = %label(&to), word = %line(&format_args!("{message:?}")), error = %line(&error), "cannot send a message about an actor")
+                tracing::debug!(
+                    target: "casty::remote::hub",
+                    to = %label(&to),
+                    word = %line(&format_args!("{message:?}")),
+                    error = %line(&error),
+                    "cannot send a message about an actor"
+                )
             }
         }
     }
@@ -214,7 +225,12 @@ impl Hub {
                 self.wait_for_room(peer);
             }
             // The link broke, so the caller's node has already failed the ask.
-            Err(error) => tracing::trace!(peer = %label(&peer), error = %line(&error), "cannot send a reply"),
+            Err(error) => tracing::trace!(
+                target: "casty::remote::hub",
+                peer = %label(&peer),
+                error = %line(&error),
+                "cannot send a reply"
+            ),
         }
     }
 
@@ -253,7 +269,13 @@ impl Hub {
         let deadline = ask.and_then(|ask| Instant::now().checked_add(Duration::from_millis(ask.within_ms)));
         let message = InboundMessage { from, sequence, tag, body: &body, sink, sender, deadline };
         if let Err(unread) = exported.deliver(message) {
-            tracing::warn!(from = %label(&from), number, unread = %line(&unread), "dropped a message for an actor: cannot decode it");
+            tracing::warn!(
+                target: "casty::remote::hub",
+                from = %label(&from),
+                number,
+                unread = %line(&unread),
+                "dropped a message for an actor: cannot decode it"
+            );
             if let Some(ask) = ask {
                 let failure = match AskFailure::from(unread.into_refusal()) {
                     AskFailure::Unavailable { reason } => AskFailure::Unavailable {
@@ -279,7 +301,12 @@ impl Hub {
 
     fn handle_answer(&self, from: NodeKey, ask: u64, result: AskResult<'_>) {
         let Some(slot) = self.asks.end(ask, from) else {
-            tracing::trace!(from = %label(&from), ask, "dropped an answer: no ask waits for it");
+            tracing::trace!(
+                target: "casty::remote::hub",
+                from = %label(&from),
+                ask,
+                "dropped an answer: no ask waits for it"
+            );
             return self.send_message(from, &RemoteMessage::Unheard { ask });
         };
         let _inside = self.env.enter();

@@ -103,7 +103,11 @@ impl StoreFile {
         let Leftovers { work, was_synced, is_damaged, may_lack_writes } = leftovers;
         if *is_damaged && *may_lack_writes {
             let file = self.path().with_file_name(JOURNAL);
-            tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node gets its latest entries from other replicas, and without one they are lost");
+            tracing::warn!(
+                target: "casty::storage::disk::commits",
+                file = %line(&file.display()),
+                "the journal is damaged or missing; this node gets its latest entries from other replicas, and without one they are lost"
+            );
         }
         self.guarded(|database| {
             let mut write = database.begin_write()?;
@@ -203,7 +207,13 @@ impl StoreFile {
             let errors = self.journal_errors.fetch_add(1, Ordering::Relaxed) + 1;
             if errors.is_power_of_two() {
                 let file = self.path().with_file_name(JOURNAL);
-                tracing::warn!(file = %line(&file.display()), error = %line(&error), times = errors, "cannot write the journal, so the data file is synced instead, which is slower; check the disk");
+                tracing::warn!(
+                    target: "casty::storage::disk::commits",
+                    file = %line(&file.display()),
+                    error = %line(&error),
+                    times = errors,
+                    "cannot write the journal, so the data file is synced instead, which is slower; check the disk"
+                );
             }
             false
         })

@@ -79,7 +79,11 @@ impl KnownDamage {
         if !matches!(folder.read(NOTE), Ok(Some(_)))
             && let Err(error) = folder.write(NOTE, &why)
         {
-            tracing::warn!(error = %line(&error), "cannot note that the data file is damaged; the next start has to find the damage again");
+            tracing::warn!(
+                target: "casty::storage::disk::damage",
+                error = %line(&error),
+                "cannot note that the data file is damaged; the next start has to find the damage again"
+            );
         }
     }
 

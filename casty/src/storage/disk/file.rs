@@ -80,7 +80,11 @@ impl StoreFile {
             && let Some(set_aside) = unsynced::set_aside(folder).map_err(io)?
         {
             let file = set_aside.display();
-            tracing::warn!(file = %line(&file), "the file was set aside: the machine stopped before it was synced");
+            tracing::warn!(
+                target: "casty::storage::disk::file",
+                file = %line(&file),
+                "the file was set aside: the machine stopped before it was synced"
+            );
         }
         if !path.exists() {
             // A journal without its file is useless, and the new file would seem to be behind it.
@@ -88,7 +92,12 @@ impl StoreFile {
             create(folder)?;
         } else if private::is_open_to_others(&path).map_err(io)? {
             let (file, command) = (path.display(), format!("chmod -R go-rwx {folder:?}"));
-            tracing::warn!(file = %line(&file), command = %line(&command), "other users of this machine can read the data of this node");
+            tracing::warn!(
+                target: "casty::storage::disk::file",
+                file = %line(&file),
+                command = %line(&command),
+                "other users of this machine can read the data of this node"
+            );
         }
         let file = OpenOptions::new().read(true).write(true).open(&path).map_err(io)?;
         let damage = Arc::new(KnownDamage::in_folder(Box::new(folder.to_owned())));

@@ -79,12 +79,24 @@ impl FreeSpace {
         let folder = self.folder.display();
         match left {
             Space::Full => {
-                tracing::error!(folder = %line(&folder), "the disk is full; this node stores nothing for the cluster until there is space");
+                tracing::error!(
+                    target: "casty::storage::disk::free_space",
+                    folder = %line(&folder),
+                    "the disk is full; this node stores nothing for the cluster until there is space"
+                );
             }
             Space::Low => {
-                tracing::warn!(folder = %line(&folder), "the disk is almost full; this node accepts no new writes")
+                tracing::warn!(
+                    target: "casty::storage::disk::free_space",
+                    folder = %line(&folder),
+                    "the disk is almost full; this node accepts no new writes"
+                )
             }
-            Space::Enough => tracing::info!(folder = %line(&folder), "there is enough space on the disk again"),
+            Space::Enough => tracing::info!(
+                target: "casty::storage::disk::free_space",
+                folder = %line(&folder),
+                "there is enough space on the disk again"
+            ),
         }
     }
 }

@@ -66,7 +66,11 @@ impl FullDisk {
     fn wait(&self, why: &io::Error) -> bool {
         let mut may_wait = self.may_wait.lock();
         if *may_wait && !self.waits.swap(true, Ordering::Relaxed) {
-            tracing::error!(why = %line(why), "there is no room on the disk of the store; writes wait until there is");
+            tracing::error!(
+                target: "casty::storage::disk::full_disk",
+                why = %line(why),
+                "there is no room on the disk of the store; writes wait until there is"
+            );
         }
         self.closing.wait_while_for(&mut may_wait, |may_wait| *may_wait, PERIOD);
         *may_wait
@@ -78,7 +82,7 @@ impl FullDisk {
 
     fn end_wait(&self) {
         if self.waits.swap(false, Ordering::Relaxed) {
-            tracing::info!("there is room on the disk of the store again");
+            tracing::info!(target: "casty::storage::disk::full_disk", "there is room on the disk of the store again");
         }
     }
 }

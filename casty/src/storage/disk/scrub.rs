@@ -96,7 +96,12 @@ impl Scrub {
         let Err(why) = result else { return self.finish(&file) };
         pages.report(&why);
         if !std::mem::replace(&mut self.has_logged_damage, true) {
-            tracing::error!(file = %line(&file.path().display()), why = %line(&why), "the data file is damaged; the node continues until it needs the damaged part");
+            tracing::error!(
+                target: "casty::storage::disk::scrub",
+                file = %line(&file.path().display()),
+                why = %line(&why),
+                "the data file is damaged; the node continues until it needs the damaged part"
+            );
         }
         ScrubProgress::Damaged
     }
@@ -106,13 +111,26 @@ impl Scrub {
         let path = file.path().display();
         match file.damage.clear(self.reports) {
             Ok(true) => {
-                tracing::warn!(file = %line(&path), "the data file no longer counts as damaged, because all its pages are sound")
+                tracing::warn!(
+                    target: "casty::storage::disk::scrub",
+                    file = %line(&path),
+                    "the data file no longer counts as damaged, because all its pages are sound"
+                )
             }
             Ok(false) => {
-                tracing::debug!(file = %line(&path), "checked all pages of the data file, and found no damage")
+                tracing::debug!(
+                    target: "casty::storage::disk::scrub",
+                    file = %line(&path),
+                    "checked all pages of the data file, and found no damage"
+                )
             }
             Err(error) => {
-                tracing::warn!(file = %line(&path), error = %line(&error), "cannot remove the note that the data file is damaged, although all its pages are sound");
+                tracing::warn!(
+                    target: "casty::storage::disk::scrub",
+                    file = %line(&path),
+                    error = %line(&error),
+                    "cannot remove the note that the data file is damaged, although all its pages are sound"
+                );
             }
         }
         if file.damage.why().is_some() {

@@ -29,7 +29,12 @@ impl SlowDisk {
         self.in_a_row = if took < SLOW { 0 } else { self.in_a_row + 1 };
         let is_slow = self.in_a_row == SLOW_IN_A_ROW;
         if is_slow {
-            tracing::warn!(file = %line(&file.display()), after = ?took, "the disk needs long for each sync, so writes and elections are slow");
+            tracing::warn!(
+                target: "casty::storage::disk::slow_disk",
+                file = %line(&file.display()),
+                after = ?took,
+                "the disk needs long for each sync, so writes and elections are slow"
+            );
         }
         is_slow
     }

@@ -83,7 +83,11 @@ impl SyncedJournal {
         match self.create(epoch) {
             Ok(open) => *self.open.lock() = Some(open),
             Err(error) => {
-                tracing::warn!(error = %line(&error), "cannot create the journal of the store; writes are slower until the next start");
+                tracing::warn!(
+                    target: "casty::storage::disk::synced_journal",
+                    error = %line(&error),
+                    "cannot create the journal of the store; writes are slower until the next start"
+                );
                 self.has_failed.store(true, Ordering::Relaxed);
                 // A part of the file may take the last space. If it cannot be removed, it only wastes that space.
                 let _ = self.folder.remove();

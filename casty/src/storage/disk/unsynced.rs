@@ -98,7 +98,12 @@ impl Drop for Marker {
             && let Err(error) = remove_marker(&self.folder)
         {
             let folder = self.folder.display();
-            tracing::warn!(folder = %line(&folder), error = %line(&error), "cannot remove the journal of the store; the next start reads it again");
+            tracing::warn!(
+                target: "casty::storage::disk::unsynced",
+                folder = %line(&folder),
+                error = %line(&error),
+                "cannot remove the journal of the store; the next start reads it again"
+            );
         }
     }
 }

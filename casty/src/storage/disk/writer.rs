@@ -266,9 +266,17 @@ impl Writer {
         let file = open.file.path().display();
         match (self.has_warned.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
             (false, Some(_)) => {
-                tracing::warn!(file = %line(&file), "the disk hangs or is very slow; other nodes take over the groups of this one");
+                tracing::warn!(
+                    target: "casty::storage::disk::writer",
+                    file = %line(&file),
+                    "the disk hangs or is very slow; other nodes take over the groups of this one"
+                );
             }
-            (true, None) => tracing::info!(file = %line(&file), "the disk works again"),
+            (true, None) => tracing::info!(
+                target: "casty::storage::disk::writer",
+                file = %line(&file),
+                "the disk works again"
+            ),
             _ => {}
         }
     }
@@ -510,7 +518,11 @@ impl WriterLoop {
         if self.health.failed.get().is_none()
             && let Err(why) = self.file.finish()
         {
-            tracing::warn!(why = %line(&why), "cannot sync the store; its journal has the latest writes");
+            tracing::warn!(
+                target: "casty::storage::disk::writer",
+                why = %line(&why),
+                "cannot sync the store; its journal has the latest writes"
+            );
         }
     }
 
@@ -539,7 +551,11 @@ impl Health {
     fn fail(&self, why: StoreError) {
         // Only the first error is kept: later ones have the same cause.
         if self.failed.set(why.clone()).is_ok() {
-            tracing::error!(why = %line(&why), "the store has failed; nothing is acknowledged any more");
+            tracing::error!(
+                target: "casty::storage::disk::writer",
+                why = %line(&why),
+                "the store has failed; nothing is acknowledged any more"
+            );
         }
     }
 }

@@ -129,7 +129,10 @@ impl Written {
             _ => return Err(SettingsError::Invalid("`sslcert` and `sslkey` need each other; name both files")),
         };
         if self.mode.is_none() && env::var_os("PGSSLMODE").is_some() {
-            tracing::warn!("casty does not read `PGSSLMODE`; add `sslmode` to the settings for PostgreSQL");
+            tracing::warn!(
+                target: "casty::storage::postgres::settings",
+                "casty does not read `PGSSLMODE`; add `sslmode` to the settings for PostgreSQL"
+            );
         }
 
         let named = self.root.or_else(|| env::var_os("PGSSLROOTCERT").filter(|it| !it.is_empty()).map(PathBuf::from));
@@ -149,7 +152,11 @@ impl Written {
         let file = match named {
             Some(file) if must_verify || file.exists() => Some(file),
             Some(file) => {
-                tracing::warn!(file = %line(&file.display()), "the file in `sslrootcert` does not exist, so the certificate of PostgreSQL is not checked");
+                tracing::warn!(
+                    target: "casty::storage::postgres::settings",
+                    file = %line(&file.display()),
+                    "the file in `sslrootcert` does not exist, so the certificate of PostgreSQL is not checked"
+                );
                 None
             }
             None => env::home_dir().map(|home| home.join(".postgresql/root.crt")).filter(|file| file.exists()),

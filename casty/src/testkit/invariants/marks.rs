@@ -40,7 +40,11 @@ impl Invariant for MarksAreBounded {
                     ));
                 }
                 if replica.leads && head.has_gap && !earlier.has_gap {
-                    tracing::debug!(%group, "the backlog of a mirror is full");
+                    tracing::debug!(
+                        target: "casty::testkit::invariants::marks",
+                        %group,
+                        "the backlog of a mirror is full"
+                    );
                 }
             }
         }

@@ -121,7 +121,7 @@ impl Backup {
         incarnation.spawn(async move {
             match backup.await {
                 Ok(_) => _ = ended.send(()),
-                Err(error) => tracing::warn!(%error, "the backup has failed"),
+                Err(error) => tracing::warn!(target: "casty::testkit::sim::backup", %error, "the backup has failed"),
             }
         });
         Some(Attempt { node: host.name(), folder, freeze, is_complete: false, end })

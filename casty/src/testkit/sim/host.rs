@@ -211,7 +211,7 @@ impl Process {
         match node.leave().await {
             Ok(_) => self.end("it has left the cluster".to_owned()),
             Err(error) => {
-                tracing::warn!(%error, "cannot leave the cluster");
+                tracing::warn!(target: "casty::testkit::sim::host", %error, "cannot leave the cluster");
                 self.ready.store(was_ready, Ordering::Relaxed);
                 self.leaving.store(false, Ordering::Relaxed);
             }

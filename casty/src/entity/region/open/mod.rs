@@ -527,7 +527,11 @@ impl OpenRegion {
             Err(why) => {
                 match &why {
                     NoCell::Refused(reason) if starting.location.is_some() => {
-                        tracing::warn!(reason = %line(&reason), "cannot load an entity");
+                        tracing::warn!(
+                            target: "casty::entity::region::open",
+                            reason = %line(&reason),
+                            "cannot load an entity"
+                        );
                     }
                     NoCell::Refused(reason) if starting.is_singleton => {
                         reasons::warn_of_singleton(&starting.name, reason)
@@ -631,7 +635,12 @@ impl OpenRegion {
             }
             Err(error) => {
                 // The cell has a change that cannot be committed. Only a restart from the committed state corrects it.
-                tracing::error!(entity = %label(&entity.as_str()), error = %line(&error), "cannot commit a change; the region reopens");
+                tracing::error!(
+                    target: "casty::entity::region::open",
+                    entity = %label(&entity.as_str()),
+                    error = %line(&error),
+                    "cannot commit a change; the region reopens"
+                );
                 ready.must_close = true;
                 if let Some(id) = request {
                     let outcome = Outcome::Refused(Refusal::Other(format!("cannot commit the change: {error}")));
@@ -668,7 +677,13 @@ impl OpenRegion {
     /// Stops a cell whose row was not saved, because its state is ahead of the store. The next request loads the entity again.
     fn stop_unsaved(&mut self, now: Instant, key: CellKey, why: &SaveError, ready: &mut Ready) {
         let Some((at, saving, later)) = self.external.remove(key) else { return };
-        tracing::warn!(entity = %label(&at.key), store = %label(&at.store.name), why = %line(&format_args!("{why:?}")), "cannot save an entity; it restarts from its store");
+        tracing::warn!(
+            target: "casty::entity::region::open",
+            entity = %label(&at.key),
+            store = %label(&at.store.name),
+            why = %line(&format_args!("{why:?}")),
+            "cannot save an entity; it restarts from its store"
+        );
         // The save may have succeeded, or another writer has changed the row.
         self.notes.changed(tag(&at.key.entity_type), &at.key.id, &mut ready.answers);
         let (waiting, cell) = self.cells.remove(key, now);

@@ -61,12 +61,18 @@ pub(super) fn cycle(ring: &[Caller], types: &EntityTypes) -> Outcome {
 }
 
 pub(super) fn warn_of_singleton(name: &str, reason: &Refusal) {
-    tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
+    tracing::warn!(
+        target: "casty::entity::region::open::reasons",
+        singleton = %label(&name),
+        error = %line(&reason),
+        "cannot start a singleton"
+    );
 }
 
 /// Says why a node hands its groups over.
 pub(super) fn log_held_thread(group: GroupId, entity: &EntityId) {
     tracing::error!(
+        target: "casty::entity::region::open::reasons",
         %group,
         entity = %label(entity),
         "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"

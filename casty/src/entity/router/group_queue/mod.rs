@@ -284,7 +284,13 @@ impl GroupQueue {
             self.sessions.iter_mut().map(|(id, session)| (*id, session.leader_lost(leader.leader))).collect();
         let requests: usize = lost.iter().map(|(_, sequences)| sequences.len()).sum();
         if requests > 0 {
-            tracing::warn!(group = %self.group, node = %label(&peer), requests, "two nodes were lost while they had the same requests; the requests are not sent again");
+            tracing::warn!(
+                target: "casty::entity::router::group_queue",
+                group = %self.group,
+                node = %label(&peer),
+                requests,
+                "two nodes were lost while they had the same requests; the requests are not sent again"
+            );
         }
         for (id, sequences) in lost {
             for sequence in sequences {

@@ -323,7 +323,12 @@ impl Replay {
         } else {
             if steps == self.limits.steps / 2 {
                 let flow = &self.run.message.name;
-                tracing::warn!(flow = %label(flow), number = steps, "a run has made half of the steps that it may make");
+                tracing::warn!(
+                    target: "casty::ledger::flows::replay",
+                    flow = %label(flow),
+                    number = steps,
+                    "a run has made half of the steps that it may make"
+                );
             }
             Ok(())
         }

@@ -65,6 +65,7 @@ impl Batch {
     pub(crate) fn new(posts: Vec<(Address, StoredMessage)>, window: usize) -> Self {
         if window.min(posts.len()) > WINDOW_MAX {
             tracing::warn!(
+                target: "casty::ledger::flows::runs::items",
                 items = posts.len(),
                 allowed = WINDOW_MAX,
                 "the window of a fan-out is too large, so fewer items run at a time; set a smaller one"

@@ -74,7 +74,12 @@ impl Retry {
         if delay > RETRY_DELAY_MAX {
             static WARNING: Once = Once::new();
             WARNING.call_once(|| {
-                tracing::warn!(pause = ?delay, allowed = ?RETRY_DELAY_MAX, "a delay of `Retry::delays` is too long, so its step retries earlier; use `sleep` between two steps instead; this is logged once");
+                tracing::warn!(
+                    target: "casty::ledger::flows::runs::retry",
+                    pause = ?delay,
+                    allowed = ?RETRY_DELAY_MAX,
+                    "a delay of `Retry::delays` is too long, so its step retries earlier; use `sleep` between two steps instead; this is logged once"
+                );
             });
         }
         Some(delay.clamp(Duration::from_millis(1), RETRY_DELAY_MAX).as_millis() as u64)

@@ -119,14 +119,22 @@ impl Certificates {
         match loaded {
             Ok(loaded) => {
                 let cert = self.files.cert.display();
-                tracing::info!(cert = %line(&cert), "reloaded the changed certificates; new links use them");
+                tracing::info!(
+                    target: "casty::net::trust::tls::live",
+                    cert = %line(&cert),
+                    "reloaded the changed certificates; new links use them"
+                );
                 state.loaded = Some(Arc::new(loaded));
                 state.last_error = None;
             }
             Err(error) => {
                 // The text about an expired certificate has the current time, so it does not show whether the error is new.
                 if has_changed || state.last_error.is_none() {
-                    tracing::warn!(error = %line(&error), "cannot reload the certificates; the node keeps the current ones");
+                    tracing::warn!(
+                        target: "casty::net::trust::tls::live",
+                        error = %line(&error),
+                        "cannot reload the certificates; the node keeps the current ones"
+                    );
                 }
                 state.last_error = Some(error.to_string());
             }

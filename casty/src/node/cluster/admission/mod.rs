@@ -103,6 +103,7 @@ impl Admission {
         let wanted = self.bootstrap.lock().terms().replicas;
         if wanted != charter.replicas {
             tracing::warn!(
+                target: "casty::node::cluster::admission",
                 replicas = charter.replicas,
                 "this node has `replicas` set to {wanted}, but a cluster keeps the number that it was founded with; set that number"
             );
@@ -177,7 +178,11 @@ impl Admission {
     pub(crate) fn refused(&self, from: NodeKey, cluster_id: u64) {
         self.bootstrap.lock().withdrawn(from, cluster_id);
         if self.core.links().is_ours(cluster_id) {
-            tracing::warn!(founder = %label(&from), "a founder of this cluster withdrew before the founding, and has no replicas");
+            tracing::warn!(
+                target: "casty::node::cluster::admission",
+                founder = %label(&from),
+                "a founder of this cluster withdrew before the founding, and has no replicas"
+            );
         }
     }
 
@@ -204,13 +209,18 @@ impl Admission {
                 tell_founders(&charter, ControlMessage::Refused { cluster_id: charter.cluster_id() })
             }
             Step::Join(charter) => {
-                tracing::info!(cluster = format!("{:016x}", charter.cluster_id()), "joining an existing cluster");
+                tracing::info!(
+                    target: "casty::node::cluster::admission",
+                    cluster = format!("{:016x}", charter.cluster_id()),
+                    "joining an existing cluster"
+                );
                 Some(Outcome::Follow(Membership { charter, founding: false }))
             }
             Step::Found(charter) => {
                 // Nodes whose links come up later get the charter in their greeting.
                 self.core.links().control_all(&ControlMessage::Founded(charter.clone()));
                 tracing::info!(
+                    target: "casty::node::cluster::admission",
                     cluster = format!("{:016x}", charter.cluster_id()),
                     founders = charter.founders.len(),
                     groups = charter.groups,
@@ -222,6 +232,7 @@ impl Admission {
             Step::Abandon(charter) => {
                 let cluster_id = charter.cluster_id();
                 tracing::error!(
+                    target: "casty::node::cluster::admission",
                     cluster = format!("{cluster_id:016x}"),
                     "this cluster is abandoned, because its other founders withdrew; restart the node, and it founds another with them"
                 );
@@ -310,6 +321,7 @@ impl Admission {
             loss::View { lost: &lost, voters: &voters, reaches: &|node| node == me || self.core.links().reaches(node) };
         self.returned.is_confirmed(loss::is_lost(topology, &view)).then(|| {
             tracing::error!(
+                target: "casty::node::cluster::admission",
                 returned = lost.len(),
                 "THE STATE OF THE CLUSTER IS LOST: a majority of its nodes kept it in memory only, and their processes have ended; the \
                  nodes stop, and found a new cluster when they are started again. With a `data_dir`, state survives this"

@@ -344,7 +344,12 @@ impl Machine for Meta {
             Ok(command) => self.decide(command),
             Err(_) if !Command::is_known(command) => return Err(LaterEntry.into()),
             Err(error) => {
-                tracing::error!(index, error = %line(&error), "cannot read an entry of the meta group; it is skipped");
+                tracing::error!(
+                    target: "casty::node::cluster::meta",
+                    index,
+                    error = %line(&error),
+                    "cannot read an entry of the meta group; it is skipped"
+                );
                 Verdict::Again
             }
         };

@@ -58,6 +58,7 @@ impl Reconciler {
                     let is_new = self.want_split(ONLY_GROUP, THIRDS[1]);
                     if is_new {
                         tracing::info!(
+                            target: "casty::node::cluster::placement::busy",
                             short_of = %label(&shortage.unwrap_or_default()),
                             "the leader of the only group is busy, so the group splits"
                         );

@@ -347,7 +347,12 @@ impl Reconciler {
                 timeout(max, taken).await.is_ok()
             };
             if !is_in_time {
-                tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
+                tracing::debug!(
+                    target: "casty::node::cluster::placement",
+                    group = %id,
+                    step = %line(&format_args!("{step:?}")),
+                    "a membership change of a group timed out"
+                );
             }
         };
         if self.begin_step(id, work.boxed()) && hands_over {
@@ -370,7 +375,12 @@ impl Reconciler {
 
     async fn take_step(&self, group: &Group, epoch: u64, step: Step) {
         let id = group.id();
-        tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "changing the membership of a group");
+        tracing::debug!(
+            target: "casty::node::cluster::placement",
+            group = %id,
+            step = %line(&format_args!("{step:?}")),
+            "changing the membership of a group"
+        );
         let done = match step {
             // The check confirms that this leader has the latest placement. Otherwise it could undo the change of another
             // leader.
@@ -392,11 +402,24 @@ impl Reconciler {
                 let patience = self.under_way.lock().splits.patience(id);
                 if self.replicas.split(group, first, patience).await {
                     self.under_way.lock().splits.succeeded(id);
-                    tracing::info!(group = %id, child = %id.at(first).unwrap_or(id), "the group has split");
+                    tracing::info!(
+                        target: "casty::node::cluster::placement",
+                        group = %id,
+                        child = %id.at(first).unwrap_or(id),
+                        "the group has split"
+                    );
                 } else if self.under_way.lock().splits.failed(id, Instant::now()) {
-                    tracing::warn!(group = %id, "a group cannot split, because a voter is too slow; check the disks and links of its nodes");
+                    tracing::warn!(
+                        target: "casty::node::cluster::placement",
+                        group = %id,
+                        "a group cannot split, because a voter is too slow; check the disks and links of its nodes"
+                    );
                 } else {
-                    tracing::debug!(group = %id, "the group has not split, because a voter is behind or busy; it is tried again");
+                    tracing::debug!(
+                        target: "casty::node::cluster::placement",
+                        group = %id,
+                        "the group has not split, because a voter is behind or busy; it is tried again"
+                    );
                 }
                 Ok(())
             }
@@ -406,7 +429,12 @@ impl Reconciler {
             }
         };
         if let Err(error) = done {
-            tracing::debug!(group = %id, error = %line(&error), "a membership change of a group failed; it is tried again");
+            tracing::debug!(
+                target: "casty::node::cluster::placement",
+                group = %id,
+                error = %line(&error),
+                "a membership change of a group failed; it is tried again"
+            );
         }
     }
 
@@ -480,7 +508,11 @@ impl Reconciler {
         let reconciler = self.clone();
         self.core.tasks().spawn(async move {
             for command in commands {
-                tracing::info!(command = %line(&format_args!("{command:?}")), "proposing a decision for the cluster");
+                tracing::info!(
+                    target: "casty::node::cluster::placement",
+                    command = %line(&format_args!("{command:?}")),
+                    "proposing a decision for the cluster"
+                );
                 reconciler.proposals.propose(&command).await;
             }
             sleep(BUSY_PERIOD).await;

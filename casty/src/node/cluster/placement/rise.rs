@@ -108,6 +108,7 @@ impl Rise {
         }
         if (view.reaches)(node) && self.too_old.insert(node) {
             tracing::error!(
+                target: "casty::node::cluster::placement::rise",
                 node = %label(&member.id),
                 level = level.number,
                 release = %label(&level.release),

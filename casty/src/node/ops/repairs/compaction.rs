@@ -93,7 +93,11 @@ impl Compaction {
         let through = self.committed_indexes().await?;
         archive.await;
         self.purge_everywhere(&through).await?;
-        tracing::info!(groups = through.len(), "all nodes have compacted their logs");
+        tracing::info!(
+            target: "casty::node::ops::repairs::compaction",
+            groups = through.len(),
+            "all nodes have compacted their logs"
+        );
         Ok(through)
     }
 

@@ -57,7 +57,11 @@ impl Repairs {
         // The replicas of a node that has begun to leave already move.
         if entry.stay == Stay::Stays {
             self.decide(Command::Away { node: key, away: true }, cannot).await?;
-            tracing::warn!(node = %label(&node), "an operator removes an unreachable node");
+            tracing::warn!(
+                target: "casty::node::ops::repairs::removal",
+                node = %label(&node),
+                "an operator removes an unreachable node"
+            );
         }
         Ok(())
     }
@@ -91,7 +95,11 @@ impl Repairs {
         let is_removed = || self.core.topology().is_some_and(|now| now.machine(name) != Some(group));
         self.core.wait_until(Instant::now() + REMOVAL_MAX, is_removed).await;
         self.monitoring.reports.outdate();
-        tracing::warn!(name = %label(&name), "an operator has removed a state machine");
+        tracing::warn!(
+            target: "casty::node::ops::repairs::removal",
+            name = %label(&name),
+            "an operator has removed a state machine"
+        );
         Ok(())
     }
 

@@ -127,7 +127,11 @@ impl SelfRepair {
 
             let Err(obstacle) = self.ask_for_own(folder.clone()).await else { return };
             if self.monitoring.watches.damage.set_own_obstacle(Some(obstacle.clone())) {
-                tracing::warn!(reason = %line(&obstacle), "the data of this node is damaged, and it cannot repair itself now");
+                tracing::warn!(
+                    target: "casty::node::ops::repairs::self_repair",
+                    reason = %line(&obstacle),
+                    "the data of this node is damaged, and it cannot repair itself now"
+                );
             }
         }
     }
@@ -214,6 +218,7 @@ impl SelfRepair {
 
             if repair.stage == RepairStage::Disturbed {
                 tracing::warn!(
+                    target: "casty::node::ops::repairs::self_repair",
                     incarnation = %label(&replaced),
                     "the cluster has given up a node, so the damaged files of this one may have the last copy of some writes; delete \
                      `casty.redb.given-up-repair-*` in its data directory when you no longer need them"
@@ -222,10 +227,17 @@ impl SelfRepair {
             }
             let folder = folder.clone();
             match self.core.on_disk(move || folder.delete_set_aside(replaced)).await {
-                Ok(true) => tracing::info!("this node has repaired itself, and deleted its damaged files"),
+                Ok(true) => tracing::info!(
+                    target: "casty::node::ops::repairs::self_repair",
+                    "this node has repaired itself, and deleted its damaged files"
+                ),
                 Ok(false) => {}
                 Err(error) => {
-                    tracing::warn!(error = %line(&error), "cannot delete the damaged files; delete `casty.redb.given-up-repair-*` in the data directory");
+                    tracing::warn!(
+                        target: "casty::node::ops::repairs::self_repair",
+                        error = %line(&error),
+                        "cannot delete the damaged files; delete `casty.redb.given-up-repair-*` in the data directory"
+                    );
                 }
             }
         }

@@ -125,7 +125,12 @@ impl Recoveries {
             replicas: plan.voters,
             removed,
         };
-        tracing::warn!(group = %group, report = %line(&report), "an operator has continued a group without its majority");
+        tracing::warn!(
+            target: "casty::node::services::group_recovery",
+            group = %group,
+            report = %line(&report),
+            "an operator has continued a group without its majority"
+        );
         self.record(group).await;
         Ok(report)
     }
@@ -139,7 +144,11 @@ impl Recoveries {
         let act = Act { by: None, node, action: "recover".to_owned(), detail: format!("group={group}") }.into();
         let entry = Change::Recovered { request: ThreadRng.random(), time_ms: millis(self.core.env().now()), act };
         if self.proposals.agree(&Command::Audit(entry), Instant::now() + ELECTION_MAX).await.is_none() {
-            tracing::warn!(group = %group, "cannot add the recovery of a group to the audit record");
+            tracing::warn!(
+                target: "casty::node::services::group_recovery",
+                group = %group,
+                "cannot add the recovery of a group to the audit record"
+            );
         }
     }
 
@@ -268,7 +277,11 @@ impl Recoveries {
             return Ok(());
         }
 
-        tracing::warn!(%group, "an operator continues the group with the replica of this node; acknowledged changes may be lost");
+        tracing::warn!(
+            target: "casty::node::services::group_recovery",
+            %group,
+            "an operator continues the group with the replica of this node; acknowledged changes may be lost"
+        );
         let commands: Result<Vec<_>, _> = commands.iter().map(|it| crate::codec::encode(it).map(Into::into)).collect();
         let mut commands = commands?;
         // An old or empty table may still have buckets of groups that run on other nodes.

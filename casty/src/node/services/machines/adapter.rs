@@ -166,11 +166,19 @@ impl State<dyn EncodedMachine> {
             Ok(Ok(output)) if output.len() > OUTPUT_BYTES_MAX => Applied::Dropped { bytes: output.len() as u64 },
             Ok(Ok(output)) => Applied::Value(output.into()),
             Ok(Err(error)) => {
-                tracing::error!(error = %line(&error), "cannot encode the output of a state machine");
+                tracing::error!(
+                    target: "casty::node::services::machines::adapter",
+                    error = %line(&error),
+                    "cannot encode the output of a state machine"
+                );
                 Applied::Failed
             }
             Err(panic) => {
-                tracing::error!(panic = %line(&Failure::from_panic(panic).reason), "a state machine panicked");
+                tracing::error!(
+                    target: "casty::node::services::machines::adapter",
+                    panic = %line(&Failure::from_panic(panic).reason),
+                    "a state machine panicked"
+                );
                 Applied::Failed
             }
         };

@@ -99,7 +99,11 @@ impl Copies {
         match self.delete(&former).await {
             Ok(()) => *deleted = former.len(),
             // The next change of the topology causes another attempt.
-            Err(error) => tracing::error!(error = %line(&error), "cannot delete the data of a former state machine"),
+            Err(error) => tracing::error!(
+                target: "casty::node::services::machines::serve",
+                error = %line(&error),
+                "cannot delete the data of a former state machine"
+            ),
         }
     }
 

@@ -184,7 +184,11 @@ impl Starting {
         let whole = |topology: &Topology| topology.has_all_voters(group, &machines.reconciler.zones());
         let whole = agreed.wait_for(|now| now.as_deref().is_some_and(whole));
         if timeout_at(deadline.min(Instant::now() + COMPANY_MAX), whole).await.is_err() {
-            tracing::warn!(name = %label(&name), "a state machine has fewer voters than it could have: start it on every node");
+            tracing::warn!(
+                target: "casty::node::services::machines::start",
+                name = %label(&name),
+                "a state machine has fewer voters than it could have: start it on every node"
+            );
         }
         Ok(access)
     }

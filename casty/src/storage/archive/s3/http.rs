@@ -143,7 +143,11 @@ impl Http {
         let mut logged_at = self.0.logged_at.lock();
         if logged_at.is_none_or(|time| time.elapsed() >= LOG_PERIOD) {
             *logged_at = Some(Instant::now());
-            tracing::warn!(error = %line(&error), "a request to the archive has failed; it is repeated");
+            tracing::warn!(
+                target: "casty::storage::archive::s3::http",
+                error = %line(&error),
+                "a request to the archive has failed; it is repeated"
+            );
         }
     }
 }

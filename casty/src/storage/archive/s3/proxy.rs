@@ -30,7 +30,11 @@ impl Proxies {
                 }
                 _ => {
                     // The value may have a password.
-                    tracing::warn!(variable = %label(&name), "the archive is reached without this proxy; it needs `http://HOST:PORT`");
+                    tracing::warn!(
+                        target: "casty::storage::archive::s3::proxy",
+                        variable = %label(&name),
+                        "the archive is reached without this proxy; it needs `http://HOST:PORT`"
+                    );
                     None
                 }
             }

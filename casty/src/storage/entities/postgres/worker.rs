@@ -74,7 +74,11 @@ impl Worker {
             Ok(Some(_)) => Ok(()),
             Ok(None) => {
                 let table = &self.table.name;
-                tracing::warn!(table = %label(table), "cannot record which cluster uses the table of entities: create the table `casty_clusters`, and allow this user to write to it");
+                tracing::warn!(
+                    target: "casty::storage::entities::postgres::worker",
+                    table = %label(table),
+                    "cannot record which cluster uses the table of entities: create the table `casty_clusters`, and allow this user to write to it"
+                );
                 Ok(())
             }
             Err(Failure::Refused(why) | Failure::Unavailable(why) | Failure::Unknown(why)) => {

@@ -198,7 +198,12 @@ impl PostgresSink {
             && !has_warned
         {
             let error = self.error(failure);
-            tracing::warn!(mirror = %label(&source.mirror), error = %line(&error), "cannot create the views of a mirror; run the statements of `casty mirror views`");
+            tracing::warn!(
+                target: "casty::storage::mirror::postgres",
+                mirror = %label(&source.mirror),
+                error = %line(&error),
+                "cannot create the views of a mirror; run the statements of `casty mirror views`"
+            );
         }
     }
 

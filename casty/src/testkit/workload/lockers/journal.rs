@@ -72,7 +72,10 @@ impl Journal {
         stamp: u64,
         content: Option<Content>,
     ) {
-        tracing::debug!("locker {locker} goes from {parent} to {stamp}: {content:?}");
+        tracing::debug!(
+            target: "casty::testkit::workload::lockers::journal",
+            "locker {locker} goes from {parent} to {stamp}: {content:?}"
+        );
         self.states.insert(stamp, State { locker, parent, content });
     }
 

@@ -77,7 +77,7 @@ impl Lockers {
         let mut rng = StdRng::seed_from_u64(stable_hash_parts(&[b"mirror", &seed.to_le_bytes()]));
         let plan = Plan::draw(&mut rng);
         let plan = if is_alone { plan } else { plan.lighten() };
-        tracing::debug!("the mirror has {plan:?}");
+        tracing::debug!(target: "casty::testkit::workload::lockers", "the mirror has {plan:?}");
         // The limit of an entity must not shrink after failures, because the sink has to know whether a locker fits.
         BatchSize::limit_rows(plan.batch_rows, plan.entity_rows.or(Some(1_000)));
         let server = Arc::new(Mutex::new(Server::new(plan, rng)));

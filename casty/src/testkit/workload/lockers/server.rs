@@ -165,7 +165,11 @@ impl Server {
             7..=10 if self.plan.sink_refuses => Condition::Refuses(self.rng.random_range(0..3)),
             _ => Condition::Works,
         };
-        tracing::debug!("the sink of the mirror: {:?}", self.condition);
+        tracing::debug!(
+            target: "casty::testkit::workload::lockers::server",
+            "the sink of the mirror: {:?}",
+            self.condition
+        );
     }
 
     /// Takes or restores a backup. The backups are only a few batches old, because a small step back is the hardest to notice.
@@ -176,14 +180,17 @@ impl Server {
         if self.rng.random_ratio(1, ANSWERS_PER_RESTORE) {
             self.setbacks += 1;
             if self.rng.random_ratio(1, 3) {
-                tracing::debug!("the sink is emptied");
+                tracing::debug!(target: "casty::testkit::workload::lockers::server", "the sink is emptied");
                 self.database = Database::default();
             } else {
-                tracing::debug!("the sink goes back to its backup");
+                tracing::debug!(
+                    target: "casty::testkit::workload::lockers::server",
+                    "the sink goes back to its backup"
+                );
                 self.database = self.backup.backup();
             }
         } else if self.rng.random_ratio(1, 4) {
-            tracing::debug!("the sink takes a backup");
+            tracing::debug!(target: "casty::testkit::workload::lockers::server", "the sink takes a backup");
             self.backup = self.database.backup();
         }
     }
@@ -230,7 +237,10 @@ impl Server {
             Request::Write(batch) => batch,
             Request::Positions(source, parts) => return Ok(self.database.positions(source, parts.clone())),
             Request::Reset(source, parts) => {
-                tracing::debug!("the sink resets the parts {parts:?}");
+                tracing::debug!(
+                    target: "casty::testkit::workload::lockers::server",
+                    "the sink resets the parts {parts:?}"
+                );
                 self.setbacks += 1;
                 return Ok(self.database.reset(source, parts.clone()).map(|()| None));
             }
@@ -242,10 +252,19 @@ impl Server {
             Some(_) => "a batch",
         };
         if let Err(error) = self.refuse(batch).and_then(|()| self.database.write(batch)) {
-            tracing::debug!("the sink rejects {kind}: {error}: {}", describe(batch));
+            tracing::debug!(
+                target: "casty::testkit::workload::lockers::server",
+                "the sink rejects {kind}: {error}: {}",
+                describe(batch)
+            );
             return Ok(Err(error));
         }
-        tracing::debug!(is_whole = call.is_whole, "the sink applies {kind}: {}", describe(batch));
+        tracing::debug!(
+            target: "casty::testkit::workload::lockers::server",
+            is_whole = call.is_whole,
+            "the sink applies {kind}: {}",
+            describe(batch)
+        );
         self.check_expected(batch, journal)?;
         self.database.check_written(batch, call.is_whole, journal)?;
         // A sweep also removes the rows that were refused during its copy.

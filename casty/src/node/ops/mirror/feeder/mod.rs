@@ -333,7 +333,13 @@ impl Feeder {
             }
             Kind::Copy => {
                 let group = self.link.led.group.id();
-                tracing::info!(mirror = %label(&self.link.name), %group, items = head.copied, "a group has completed its copy for a mirror");
+                tracing::info!(
+                    target: "casty::node::ops::mirror::feeder",
+                    mirror = %label(&self.link.name),
+                    %group,
+                    items = head.copied,
+                    "a group has completed its copy for a mirror"
+                );
             }
             Kind::Retry => {}
         }
@@ -380,7 +386,14 @@ impl Feeder {
                 if !matches!(obstacle, Obstacle::NoProgram | Obstacle::Level | Obstacle::Retired) {
                     let group = self.link.led.group.id();
                     let remedy = obstacle.remedy(&self.link.name);
-                    tracing::warn!(mirror = %label(&self.link.name), %group, cause = %line(&obstacle), remedy = %line(&remedy), "cannot feed a mirror");
+                    tracing::warn!(
+                        target: "casty::node::ops::mirror::feeder",
+                        mirror = %label(&self.link.name),
+                        %group,
+                        cause = %line(&obstacle),
+                        remedy = %line(&remedy),
+                        "cannot feed a mirror"
+                    );
                 }
                 Instant::now()
             }
@@ -396,7 +409,12 @@ impl Feeder {
         self.backoff.reset();
         self.link.reset_timeout();
         if self.progress.lock().obstacle.take().is_some() {
-            tracing::info!(mirror = %label(&self.link.name), group = %self.link.led.group.id(), "a mirror continues");
+            tracing::info!(
+                target: "casty::node::ops::mirror::feeder",
+                mirror = %label(&self.link.name),
+                group = %self.link.led.group.id(),
+                "a mirror continues"
+            );
         }
     }
 }

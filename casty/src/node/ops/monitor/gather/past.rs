@@ -172,7 +172,10 @@ impl PastKeeper {
         let bytes = timeout(PAST_STEP_MAX, self.core.on_disk(move || fs::read(path))).await.ok()?.ok()?;
         let saved = Saved::from_bytes(&bytes);
         if saved.is_none() {
-            tracing::warn!("cannot read the saved events and charts; the node continues without them");
+            tracing::warn!(
+                target: "casty::node::ops::monitor::gather::past",
+                "cannot read the saved events and charts; the node continues without them"
+            );
         }
         saved
     }
@@ -188,7 +191,11 @@ impl PastKeeper {
         let past = self.watches.history.last_past();
         let bytes = Saved { past, charts: self.watches.charts.all() }.to_bytes();
         if let Ok(Err(error)) = timeout(PAST_STEP_MAX, self.core.on_disk(move || fs::write(path, bytes))).await {
-            tracing::warn!(error = %line(&error), "cannot save the events and charts");
+            tracing::warn!(
+                target: "casty::node::ops::monitor::gather::past",
+                error = %line(&error),
+                "cannot save the events and charts"
+            );
         }
     }
 }

@@ -161,6 +161,7 @@ impl TrafficWatch {
         drop(traffic);
         let entity_type = self.entity_types.name(entity_type).unwrap_or_default();
         tracing::warn!(
+            target: "casty::node::ops::monitor::watch::traffic",
             entity_type = %label(&entity_type),
             entity = %label(id),
             calls,

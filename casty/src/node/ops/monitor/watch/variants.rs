@@ -93,7 +93,11 @@ impl VariantWatch {
             }
             match users {
                 Ok(users) => count.users = Some(users),
-                Err(error) => tracing::warn!(error = %line(&error), "cannot count the entities with new variants"),
+                Err(error) => tracing::warn!(
+                    target: "casty::node::ops::monitor::watch::variants",
+                    error = %line(&error),
+                    "cannot count the entities with new variants"
+                ),
             }
         });
     }

@@ -97,7 +97,7 @@ impl VersionWatch {
                     return;
                 }
                 let table = table.clone();
-match core.on_disk(move || table.count_versions(counted.entity_type, from)).await {
+                match core.on_disk(move || table.count_versions(counted.entity_type, from)).await {
                     Ok((page, more)) => {
                         for (version, count) in page {
                             *counts.entry(version).or_default() += count;
@@ -106,7 +106,12 @@ match core.on_disk(move || table.count_versions(counted.entity_type, from)).awai
                     }
                     // Without a count, `can_stop` assumes that there are newer entities.
                     Err(error) => {
-                        return tracing::warn!(group = %counted.group, error = %line(&error), "cannot count the versions of entities");
+                        return tracing::warn!(
+                            target: "casty::node::ops::monitor::watch::versions",
+                            group = %counted.group,
+                            error = %line(&error),
+                            "cannot count the versions of entities"
+                        );
                     }
                 }
             }

@@ -138,7 +138,10 @@ impl Erasure {
         // The node may have opened a replica since all nodes have purged their logs.
         self.compaction.purge(through).await.map_err(io::Error::other)?;
         self.core.stores().rewrite().await?;
-        tracing::info!("this node has rewritten its files without deleted data");
+        tracing::info!(
+            target: "casty::node::ops::repairs::erasure::tasks",
+            "this node has rewritten its files without deleted data"
+        );
         Ok(())
     }
 }

@@ -334,7 +334,11 @@ impl Archiver {
         };
         self.commit(progress).await?;
         if let Some(cause) = cause {
-            tracing::warn!(cause = %line(&cause), "the archive has a gap; it continues with a new base");
+            tracing::warn!(
+                target: "casty::node::ops::restore::archive::archiver",
+                cause = %line(&cause),
+                "the archive has a gap; it continues with a new base"
+            );
         }
         self.broken = None;
         self.hurry(Job::Base);
@@ -365,7 +369,12 @@ impl Archiver {
             progress.reach.gaps += u32::from(progress.base.is_none() && progress.restorable.is_some());
             progress.reach.first.get_or_insert(base.point);
             self.commit(Progress { base: Some(*base), ..progress }).await?;
-            tracing::info!(point = %line(&base.point), bytes = base.bytes, "the archive has a new base");
+            tracing::info!(
+                target: "casty::node::ops::restore::archive::archiver",
+                point = %line(&base.point),
+                bytes = base.bytes,
+                "the archive has a new base"
+            );
             // A listing that has begun earlier may lack the base.
             self.review = None;
             self.hurry(Job::Review);
@@ -398,7 +407,10 @@ impl Archiver {
         };
         let mut progress = Progress { reach, ..self.progress.clone().ok_or(Fault::Replaced)? };
         if !is_whole {
-            tracing::error!("objects of the archive are missing; it continues with a new base");
+            tracing::error!(
+                target: "casty::node::ops::restore::archive::archiver",
+                "objects of the archive are missing; it continues with a new base"
+            );
             progress.base = None;
             progress.restorable = newest;
             progress.gap = Some((self.writer.node.now_ms(), GapCause::Unreadable));
@@ -409,7 +421,13 @@ impl Archiver {
 
         if !expired.is_empty() {
             let keep = humantime::format_duration(self.writer.settings.keep);
-            tracing::info!(items = expired.len(), point = %line(&first), limit = %line(&keep), "deleting the objects of the archive that are older than `archive_keep`, or dropped; it now begins with this point");
+            tracing::info!(
+                target: "casty::node::ops::restore::archive::archiver",
+                items = expired.len(),
+                point = %line(&first),
+                limit = %line(&keep),
+                "deleting the objects of the archive that are older than `archive_keep`, or dropped; it now begins with this point"
+            );
         }
         let writer = self.writer.clone();
         let deletion = async move { Ok(writer.objects.delete(&writer.place, &expired).await?) };

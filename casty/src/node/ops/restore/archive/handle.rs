@@ -164,7 +164,12 @@ impl ClusterArchive {
                 );
             }
             let names = timeline.take_below(u64::MAX);
-            tracing::info!(items = names.len(), timeline = %line(&id), "deleting a timeline of the archive");
+            tracing::info!(
+                target: "casty::node::ops::restore::archive::handle",
+                items = names.len(),
+                timeline = %line(&id),
+                "deleting a timeline of the archive"
+            );
             objects.delete(&timeline.place, &names).await?;
             self.0.order(Order::Review { dropped: 0 }).await.map(drop)
         }

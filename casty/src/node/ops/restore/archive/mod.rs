@@ -161,9 +161,15 @@ impl Archiving {
             return;
         }
         if self.state().is_some_and(|state| state.progress.restorable.is_some()) {
-            tracing::info!("this node stops before the archive has its last writes");
+            tracing::info!(
+                target: "casty::node::ops::restore::archive",
+                "this node stops before the archive has its last writes"
+            );
         } else {
-            tracing::warn!("this node stops before the archive has a point that restores this cluster");
+            tracing::warn!(
+                target: "casty::node::ops::restore::archive",
+                "this node stops before the archive has a point that restores this cluster"
+            );
         }
     }
 

@@ -90,13 +90,22 @@ impl Archiving {
 
     pub(super) fn note_failure(&self, job: Job, error: &dyn fmt::Display) {
         if self.troubles.lock().failures[job as usize].replace(line(&error).to_string()).is_none() {
-            tracing::warn!(kind = ?job, error = %line(&error), "a job of the archive has failed; it is repeated");
+            tracing::warn!(
+                target: "casty::node::ops::restore::archive::status",
+                kind = ?job,
+                error = %line(&error),
+                "a job of the archive has failed; it is repeated"
+            );
         }
     }
 
     pub(super) fn note_success(&self, job: Job) {
         if self.troubles.lock().failures[job as usize].take().is_some() {
-            tracing::info!(kind = ?job, "a job of the archive no longer fails");
+            tracing::info!(
+                target: "casty::node::ops::restore::archive::status",
+                kind = ?job,
+                "a job of the archive no longer fails"
+            );
         }
     }
 

@@ -34,14 +34,26 @@ impl BackupCluster {
             let timeouts = (1 << attempts).min(HOLD_TIMEOUTS_MAX);
             match self.attempt(timeouts).await {
                 Err(ClusterBackupError::Interrupted { node, reason }) if attempts < BACKUP_ATTEMPTS_MAX => {
-                    tracing::info!(node = %label(&node), reason = %line(&reason), "the backup of the cluster starts over");
+                    tracing::info!(
+                        target: "casty::node::ops::restore::backup::coordinator",
+                        node = %label(&node),
+                        reason = %line(&reason),
+                        "the backup of the cluster starts over"
+                    );
                     // Callers may have waited for as long.
                     sleep(backups.core.host().settings().election_max * timeouts).await;
                 }
                 Ok(backup) => {
                     let folder = self.folder.display();
                     let ClusterBackup { groups, bytes, pause, .. } = &backup;
-                    tracing::info!(folder = %line(&folder), groups, bytes, ?pause, "the cluster is backed up");
+                    tracing::info!(
+                        target: "casty::node::ops::restore::backup::coordinator",
+                        folder = %line(&folder),
+                        groups,
+                        bytes,
+                        ?pause,
+                        "the cluster is backed up"
+                    );
                     if self.is_reported {
                         backups.note_own(&self.folder, &backup);
                     }
@@ -175,7 +187,11 @@ impl Attempt<'_> {
             ..ClusterBackup::of(backups.core.system().name(), time, groups, &meta, &is_left_out)
         };
         for name in &backup.machines_left_out {
-            tracing::warn!(name = %label(&name), "the backup lacks a state machine, because no program starts it");
+            tracing::warn!(
+                target: "casty::node::ops::restore::backup::coordinator",
+                name = %label(&name),
+                "the backup lacks a state machine, because no program starts it"
+            );
         }
         let incarnation = backups.admission.record.incarnation();
         let level = meta.topology.level().clone();

@@ -78,7 +78,11 @@ impl BackupFolder {
             kept += usize::from(is_ours);
             if is_ours && kept > keep.get() || path < abandoned && !fs::exists(path.join(MANIFEST))? {
                 fs::remove_dir_all(&path)?;
-                tracing::info!(folder = %line(&path.display()), "removed an old backup");
+                tracing::info!(
+                    target: "casty::node::ops::restore::backup::folder",
+                    folder = %line(&path.display()),
+                    "removed an old backup"
+                );
                 removed(&path);
             }
         }

@@ -70,7 +70,11 @@ impl Archive {
                 return Err(error);
             }
             let Some(longer) = longer else { return Err(error) };
-            tracing::warn!(error = %line(&error), "cannot read a base of the archive; using the one before");
+            tracing::warn!(
+                target: "casty::node::ops::restore::offline::archive",
+                error = %line(&error),
+                "cannot read a base of the archive; using the one before"
+            );
             chain = longer;
         }
     }
