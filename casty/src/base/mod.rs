@@ -28,6 +28,7 @@ mod rng;
 mod sequences;
 #[cfg(feature = "cluster")]
 mod small;
+mod sort;
 #[cfg(feature = "cluster")]
 mod tally;
 mod task;
@@ -63,6 +64,7 @@ pub(crate) use rng::ThreadRng;
 pub(crate) use sequences::BySequence;
 #[cfg(feature = "cluster")]
 pub(crate) use small::SmallBytes;
+pub(crate) use sort::SharedSort;
 #[cfg(feature = "cluster")]
 pub(crate) use tally::Tally;
 pub(crate) use task::{spawn_boxed, spawn_boxed_on};

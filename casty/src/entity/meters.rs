@@ -12,7 +12,7 @@ use super::ranking::Ranking;
 use crate::actor::HandlerTime;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
-use crate::base::{EntityId, LogThrottle, StableMap, Tally, label, line};
+use crate::base::{EntityId, LogThrottle, SharedSort, StableMap, Tally, label, line};
 use crate::cell::HandlerOutcome;
 use crate::codec::tag;
 use crate::ledger::{RunEvent, Skipped};
@@ -131,7 +131,7 @@ impl EntityMeters {
         let figures = |it: &Arc<MessageMeters>| (it.name, it.panics.load(Ordering::Relaxed), it.times.counts());
         let mut handlers: Vec<_> = self.messages.read().values().map(figures).collect();
         // Addresses differ between processes. Nodes send this list to each other, and a seed must determine what they send.
-        handlers.sort_unstable();
+        handlers.shared_sort();
         handlers
     }
 

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::base::{EntityId, StableMap};
+use crate::base::{EntityId, SharedSort, StableMap};
 
 /// The most entities that a ranking holds.
 const RANKED_MAX: usize = 128;
@@ -62,7 +62,7 @@ impl Ranking {
     /// Returns the first entities, the highest figure first.
     pub(crate) fn top(self) -> Vec<Ranked> {
         let mut all: Vec<_> = self.0.into_iter().collect();
-        all.sort_unstable_by(|one, other| (Reverse(one.1), &one.0).cmp(&(Reverse(other.1), &other.0)));
+        all.shared_sort_by(|one, other| (Reverse(one.1), &one.0).cmp(&(Reverse(other.1), &other.0)));
         all.truncate(TOP_ENTITIES_MAX);
         all
     }

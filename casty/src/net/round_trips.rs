@@ -5,7 +5,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, SharedSort, StableMap};
 
 /// The number of measurements that are kept for each peer.
 const SAMPLES: usize = 5;
@@ -25,7 +25,7 @@ pub(crate) struct RoundTrip {
 impl RoundTrip {
     /// Returns the median, which a single delay does not change.
     pub(crate) fn usual(mut self) -> Duration {
-        self.samples.sort_unstable();
+        self.samples.shared_sort();
         self.samples[SAMPLES / 2]
     }
 

@@ -5,6 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::base::SharedSort;
+
 /// How long a failure counts. Nodes and clients try again sooner.
 const REMEMBERED_FOR: Duration = Duration::from_secs(15);
 
@@ -41,7 +43,7 @@ impl Recent {
     pub(super) fn addresses(&self) -> Vec<String> {
         let recent = self.0.iter().filter(|(_, at)| at.elapsed() < REMEMBERED_FOR);
         let mut addresses: Vec<_> = recent.map(|(address, _)| address.clone()).collect();
-        addresses.sort_unstable();
+        addresses.shared_sort();
         addresses
     }
 }

@@ -15,7 +15,7 @@ use super::meters::Meters;
 use super::{
     Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention, elections,
 };
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{GroupId, NodeKey, SharedSort, StableMap};
 use crate::storage::{LogPosition, LogStore, MemoryBudget, Vote, durably};
 
 /// All groups of one node. They share the connections to the peers.
@@ -134,7 +134,7 @@ impl Host {
     /// Returns all open groups, sorted by id.
     pub fn groups(&self) -> Vec<Arc<Group>> {
         let mut groups: Vec<_> = self.groups.lock().values().cloned().collect();
-        groups.sort_by_key(|group| group.id());
+        groups.shared_sort_by_key(|group| group.id());
         groups
     }
 

@@ -8,7 +8,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::actor::AskFailure;
 use crate::actor::reply::ReplySlot;
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, SharedSort, StableMap};
 
 /// The table is split by ask number into this many parts, so that callers on different threads rarely wait for the same
 /// lock.
@@ -88,7 +88,7 @@ impl Asks {
         }
         // Fail the asks in their original order, so that runs can be repeated, and without a lock, because the callers
         // may run at once.
-        lost.sort_unstable_by_key(|(id, _)| *id);
+        lost.shared_sort_by_key(|(id, _)| *id);
         for (_, (_, slot)) in lost {
             slot.fail(AskFailure::Unknown { reason: why.to_owned() });
         }

@@ -8,6 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::deserializer::Halt;
 use super::{Kind, Node, Part, Sample, Schema, Slot};
+use crate::base::SharedSort;
 use crate::codec::sandbox::{Purpose, Sandbox};
 
 /// The most sample values to decode for one type. Most types need a few for each field.
@@ -266,7 +267,9 @@ impl Tracer {
             }
             _ if frame.step.is_some() || frame.is_excused && halt.is_some() => false,
             _ if let (true, Goal::Name(field)) = (frame.is_target, self.goal) => {
-                node.parts[field].names.sort_by_key(|own| !matches!(halt, Some(Halt::Duplicate(name)) if own == name));
+                node.parts[field]
+                    .names
+                    .shared_sort_by_key(|own| !matches!(halt, Some(Halt::Duplicate(name)) if own == name));
                 false
             }
             _ if frame.is_target && self.goal == Goal::Needed => {

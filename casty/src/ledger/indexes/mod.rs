@@ -6,7 +6,7 @@ mod tests;
 use bytes::Bytes;
 
 use super::{Ledger, Operation, Payload, Refusal, SORT_KEY_BYTES_MAX, Space, are_checks_on, pack, unpack};
-use crate::base::Level;
+use crate::base::{Level, SharedSort};
 use crate::state::{Declared, INDEX_ENTRIES_MAX, IndexValues};
 
 /// The content of an entity's row in [`Space::Indexed`]: the id of each index that its program has, with the sorted values.
@@ -103,7 +103,7 @@ impl Indexes {
         };
         let mut candidates: Vec<_> = (0..values.len()).filter(|at| is_renewed || is_new(*at)).collect();
         // The last one goes first: an index that exceeds a limit by itself, then a new one, then the largest.
-        candidates.sort_by_key(|&at| (check_limits(&values[at..=at]).is_err(), is_new(at), values[at].len()));
+        candidates.shared_sort_by_key(|&at| (check_limits(&values[at..=at]).is_err(), is_new(at), values[at].len()));
         let mut marks = Vec::new();
         while let Err(refusal) = check_limits(&values) {
             let at = candidates.pop().ok_or(refusal)?;

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::envelope::{Envelope, Relayed};
 use super::news::News;
 use super::{may_pass, outbox};
-use crate::base::{Level, NodeKey, StableMap, line};
+use crate::base::{Level, NodeKey, SharedSort, StableMap, line};
 use crate::codec::encode;
 use crate::net::limits::{CLIENT_BYTES_MAX, CLIENTS_KNOWN_MAX, CLIENTS_MAX};
 use crate::net::transport::{Lane, Links, Outbox};
@@ -297,7 +297,7 @@ impl Clients {
         let table = self.table.lock();
         let through = |client: &Client| matches!(client.location.lock().route, Some(Route::Via(by)) if by == node);
         let mut all: Vec<_> = table.iter().filter(|(_, client)| through(client)).map(|(key, _)| *key).collect();
-        all.sort_unstable();
+        all.shared_sort();
         all
     }
 

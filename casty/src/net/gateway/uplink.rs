@@ -20,7 +20,7 @@ use super::envelope::Envelope;
 use super::news::News;
 use super::redial::Redial;
 use super::{outbox, timings, write};
-use crate::base::{BoxError, CollectTree, NodeKey, StableMap, label, line, spawn_boxed};
+use crate::base::{BoxError, CollectTree, NodeKey, SharedSort, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
 use crate::net::limits::{BULK_BYTES_MAX, DISCOVERED_MAX};
 use crate::net::transport::{DialledConnection, FailureLog, Outbox};
@@ -162,7 +162,7 @@ impl GatewayLink {
     /// Returns the members of the cluster that the client's node has reported, ordered by id.
     pub(crate) fn members(&self) -> Vec<Member> {
         let mut members: Vec<_> = self.shared.state().members.values().cloned().collect();
-        members.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        members.shared_sort_by(|a, b| a.id.cmp(&b.id));
         members
     }
 
@@ -256,7 +256,7 @@ impl Shared {
             let mut addresses = self.addresses().await;
             addresses.shuffle(&mut rng);
             let last_addr = self.last_addr.lock().clone();
-            addresses.sort_by_key(|addr| last_addr.as_ref() == Some(addr));
+            addresses.shared_sort_by_key(|addr| last_addr.as_ref() == Some(addr));
             if let Some(dialled) = self.connect_first(addresses, &mut nonce).await {
                 let started = Instant::now();
                 let (why, lost) = self.exchange(dialled).await;

@@ -1,10 +1,11 @@
 //! Compares two lists of members.
 
+use crate::base::SharedSort;
 use crate::net::wire::Member;
 
 /// Sorts members by id, which is the order of all published lists.
 pub(super) fn sorted(mut members: Vec<Member>) -> Vec<Member> {
-    members.sort_by(|a, b| (&a.id, a.incarnation).cmp(&(&b.id, b.incarnation)));
+    members.shared_sort_by(|a, b| (&a.id, a.incarnation).cmp(&(&b.id, b.incarnation)));
     members
 }
 

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::outbox::{Lane, Outbox};
 use crate::base::meters::Counter;
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, SharedSort, StableMap};
 use crate::net::SendFailure;
 use crate::net::wire::{Features, Kind};
 
@@ -40,7 +40,7 @@ impl Links {
     /// Returns the peers with an open link. The order is the same in every run of a simulation.
     pub(crate) fn open_to(&self) -> Vec<NodeKey> {
         let mut all: Vec<_> = self.open.read().keys().copied().collect();
-        all.sort_unstable();
+        all.shared_sort();
         all
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::NodeConfig;
 use super::groups::GROUPS_MAX;
-use crate::base::debug_as_display;
+use crate::base::{SharedSort, debug_as_display};
 use crate::net::check_trust;
 
 /// The range of `election_timeout` and `link_timeout`.
@@ -140,7 +140,7 @@ impl NodeConfig {
             }
         }
         let mut names: Vec<_> = self.entity_stores.iter().map(|store| &store.name).collect();
-        names.sort();
+        names.shared_sort();
         if let Some(twice) = names.windows(2).find(|two| two[0] == two[1]) {
             bad("entity_store", format!("two stores have the name `{}`: give each store its own name", twice[0]));
         }

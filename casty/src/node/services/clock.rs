@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::base::{CollectTree, NodeId, NodeKey, StableMap};
+use crate::base::{CollectTree, NodeId, NodeKey, SharedSort, StableMap};
 use crate::net::Member;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
@@ -49,7 +49,7 @@ impl Clocks {
     fn median(&self, own: SystemTime, linked: &[NodeId], now: Instant) -> Option<SystemTime> {
         let readings = self.0.lock();
         let mut times: Vec<_> = readings.values().map(|it| it.time + (now - it.at)).chain([own]).collect();
-        times.sort_unstable();
+        times.shared_sort();
         let known = linked.iter().filter(|node| readings.contains_key(*node)).count();
         (2 * (known + 1) > linked.len() + 1).then(|| times[(times.len() - 1) / 2])
     }

@@ -15,7 +15,7 @@ use super::group_recovery::{GroupRecovery, RecoverGroupError, Recoveries};
 use super::names::NameService;
 use super::polls::Polls;
 use crate::actor::remote::Address;
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{GroupId, NodeKey, SharedSort, StableMap};
 use crate::entity::{Declaration, EntityTypes, Leading, SentCalls, decode_to_region, decode_to_router, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -177,7 +177,7 @@ impl Gateway {
 
     fn all(&self) -> Vec<NodeKey> {
         let mut all: Vec<_> = self.clients.lock().keys().copied().collect();
-        all.sort_unstable();
+        all.shared_sort();
         all
     }
 

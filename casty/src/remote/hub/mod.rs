@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::actor::remote::{Address, EntityRoutes, Exchange, Flowing, InboundMessage};
 use crate::actor::{ActorSystem, AskFailure, DeadReason, Env};
-use crate::base::{NodeKey, StableMap, label, line, spawn_boxed_on};
+use crate::base::{NodeKey, SharedSort, StableMap, label, line, spawn_boxed_on};
 use crate::codec::DecodeError;
 use crate::net::wire::Kind;
 use crate::net::{PeerEvent, SendFailure};
@@ -386,7 +386,7 @@ impl Hub {
     fn channels(&self, of: impl Fn(NodeKey) -> bool) -> Vec<Arc<Channel>> {
         let channels = self.channels.read();
         let mut some: Vec<_> = channels.iter().filter(|((node, _), _)| of(*node)).collect();
-        some.sort_unstable_by_key(|(key, _)| **key);
+        some.shared_sort_by_key(|(key, _)| **key);
         some.into_iter().filter_map(|(_, channel)| channel.upgrade()).collect()
     }
 }

@@ -4,7 +4,7 @@ use super::name::{Head, Name, Place};
 use super::objects::Objects;
 use super::timeline::Timeline;
 use super::{ArchiveError, At, TimelineId};
-use crate::base::millis;
+use crate::base::{SharedSort, millis};
 
 pub(crate) struct Catalog {
     /// The oldest comes first.
@@ -41,7 +41,7 @@ impl Catalog {
             }
         }
         let mut timelines: Vec<_> = places.into_iter().map(|(place, names)| Timeline::new(place, names)).collect();
-        timelines.sort_unstable_by_key(|it| (it.points().next().map(|first| first.time_ms), it.place.timeline));
+        timelines.shared_sort_by_key(|it| (it.points().next().map(|first| first.time_ms), it.place.timeline));
         Self { timelines }
     }
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::name::{Head, Kind, Name, Place};
 use super::{ArchiveError, At, Point, PointId, TimelineId};
-use crate::base::{StableMap, label, line, millis};
+use crate::base::{SharedSort, StableMap, label, line, millis};
 
 /// Parts without a head belong to no running upload when this many later points exist.
 const ABANDONED_POINTS: u64 = 100;
@@ -61,7 +61,7 @@ pub struct TimelineReport {
 
 impl Timeline {
     pub(crate) fn new(place: Place, mut names: Vec<Name>) -> Self {
-        names.sort_unstable_by_key(|name| (name.id(), if let Name::Part(_, part) = name { *part } else { u32::MAX }));
+        names.shared_sort_by_key(|name| (name.id(), if let Name::Part(_, part) = name { *part } else { u32::MAX }));
         let mut parts = StableMap::<_, Vec<_>>::default();
         for name in &names {
             if let Name::Part(id, part) = name {

@@ -80,7 +80,7 @@ use super::{
     BackupError, ChildGroup, DiskTrouble, Flushed, FrozenRows, LogStore, MemoryBudget, StateStore, StoredSnapshot,
     Stores,
 };
-use crate::base::{GroupId, Level, StableMap};
+use crate::base::{GroupId, Level, SharedSort, StableMap};
 use file::StoreFile;
 use free_space::Space;
 use log::DiskLog;
@@ -248,7 +248,7 @@ impl Stores for DiskStores {
                 let mut groups = tables::read_groups(read)?;
                 groups
                     .extend(backlog.appends.iter().filter(|(_, entries)| !entries.is_empty()).map(|(group, _)| *group));
-                groups.sort_unstable();
+                groups.shared_sort();
                 groups.dedup();
                 Ok(groups)
             })

@@ -4,7 +4,7 @@
 //! other replicas move last. Each move makes two nodes more equal, so the moves come to an end.
 
 use super::{Changes, NodeStatus, View};
-use crate::base::{Buckets, GroupId, NodeKey, StableMap};
+use crate::base::{Buckets, GroupId, NodeKey, SharedSort, StableMap};
 use crate::entity::allocation::Placement;
 
 /// A node that leads less than this part of the fair weight, or more than [`HEAVY`], is far from its share.
@@ -88,7 +88,7 @@ impl<'a> Balance<'a> {
     /// to wait.
     fn copy_to_each(&mut self, find: fn(&Self, usize, NodeKey) -> Option<Move>) -> bool {
         let mut nodes: Vec<_> = self.available().collect();
-        nodes.sort_unstable_by(|a, b| {
+        nodes.shared_sort_by(|a, b| {
             self.led(*a).total_cmp(&self.led(*b)).then((self.view.rank(*a), a).cmp(&(self.view.rank(*b), b)))
         });
         let mut has_moves = false;
@@ -230,7 +230,7 @@ impl<'a> Balance<'a> {
             }
         }
         let mut candidates: Vec<_> = candidates.into_values().collect();
-        candidates.sort_unstable_by(|a, b| b.0.total_cmp(&a.0).then(a.2.cmp(&b.2)));
+        candidates.shared_sort_by(|a, b| b.0.total_cmp(&a.0).then(a.2.cmp(&b.2)));
         let heaviest = candidates.first().map_or(0.0, |it| it.0);
         let needed = loads().filter(|load| *load < LIGHT * self.fair).count().max(1);
         let chosen = candidates.into_iter().take_while(|it| it.0 >= NEARLY_HEAVIEST * heaviest).take(needed);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::{BUCKETS, Buckets, GroupId, NodeKey, StableMap};
+use crate::base::{BUCKETS, Buckets, GroupId, NodeKey, SharedSort, StableMap};
 
 /// Until the first split, each family counts as this many entities more. So a few entities move no groups.
 const FIRST_BALLAST: f64 = 100.0;
@@ -35,7 +35,7 @@ impl Load {
         let average = self.entities.iter().sum::<f64>() / self.entities.len().max(1) as f64;
         let has_split = groups.iter().any(|group| group.is_child());
         let ballast = if has_split && average > 0.0 { LATER_BALLAST * average } else { FIRST_BALLAST };
-        groups.sort_unstable_by_key(|group| (group.family(), group.first()));
+        groups.shared_sort_by_key(|group| (group.family(), group.first()));
         let weight = |(place, group): (usize, &GroupId)| {
             let end = groups.get(place + 1).filter(|next| next.follows(*group)).map_or(BUCKETS, |next| next.first());
             let (buckets, family) =

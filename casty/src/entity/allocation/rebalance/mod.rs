@@ -9,7 +9,7 @@ use self::balance::Balance;
 pub(crate) use self::load::Load;
 use self::load::Weight;
 use super::{Placement, Placements, Zones};
-use crate::base::{CollectTree, GroupId, NodeKey, StableMap};
+use crate::base::{CollectTree, GroupId, NodeKey, SharedSort, StableMap};
 
 /// No repair of a data group begins while this many change their replicas. Each of them copies its state to a new replica.
 const CHANGES_MAX: usize = 4;
@@ -182,7 +182,7 @@ impl<'a> View<'a> {
         // Reachable nodes keep their votes. Of several, one in the zone with the most replicas loses its vote.
         let drop_to = |repaired: &mut Vec<NodeKey>, votes| {
             let rank = |node: NodeKey| (!fits(node), self.status(node) != NodeStatus::Available);
-            repaired.sort_by_key(|node| rank(*node));
+            repaired.shared_sort_by_key(|node| rank(*node));
             while repaired.len() > votes {
                 let crowded = |at: &usize| (rank(repaired[*at]), self.layout.zones.count(repaired[*at], repaired));
                 let Some(last) = (0..repaired.len()).max_by_key(crowded) else { break };

@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use self::latest::Latest;
-use crate::base::{CollectTree, NodeId, NodeKey, StableMap, stable_hash};
+use crate::base::{CollectTree, NodeId, NodeKey, SharedSort, StableMap, stable_hash};
 use crate::codec::encode;
 use crate::net::KNOWN_NODES_MAX;
 
@@ -58,7 +58,7 @@ pub(crate) struct Charter {
 impl Charter {
     /// Creates the charter of these founders for their first attempt.
     pub(crate) fn new(mut founders: Vec<Founder>, terms: Terms) -> Self {
-        founders.sort();
+        founders.shared_sort();
         let groups = u16::try_from(founders.len() * terms.groups).unwrap_or(u16::MAX);
         Self { founders, groups, replicas: terms.replicas, attempt: 0 }
     }
@@ -214,7 +214,7 @@ impl Bootstrap {
 
     /// Takes the reachable nodes that could found a cluster, including this node. Called at regular intervals.
     pub(crate) fn check(&mut self, mut reachable: Vec<Founder>) -> Option<Step> {
-        reachable.sort();
+        reachable.shared_sort();
         let unchanged = reachable == self.last_view;
         self.last_view = reachable;
         match self.state.clone() {

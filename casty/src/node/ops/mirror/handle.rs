@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::orders::{Answer, Order, unavailable};
 use super::program::Program;
 use super::{MirrorError, Mirroring};
-use crate::base::EntityId;
+use crate::base::{EntityId, SharedSort};
 
 /// A [mirror](crate::mirror) of the cluster. The mirror continues when this is dropped.
 ///
@@ -102,7 +102,7 @@ impl Mirror {
                     all.extend(rows);
                 }
             }
-            all.sort_by(|one, other| (&one.entity_type, &one.id).cmp(&(&other.entity_type, &other.id)));
+            all.shared_sort_by(|one, other| (&one.entity_type, &one.id).cmp(&(&other.entity_type, &other.id)));
             Ok(all)
         }
         .boxed()

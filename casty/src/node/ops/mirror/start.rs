@@ -11,7 +11,7 @@ use super::program::{MirroredType, Program};
 #[cfg(feature = "export")]
 use super::render::Mirrored;
 use super::{Mirror, MirrorError, Mirroring};
-use crate::base::stable_hash;
+use crate::base::{SharedSort, stable_hash};
 use crate::codec::{encode, tag};
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
@@ -99,7 +99,7 @@ impl StartMirror {
             }
             schemas.push(schema);
         }
-        schemas.sort_by(|one, other| one.name.cmp(&other.name));
+        schemas.shared_sort_by(|one, other| one.name.cmp(&other.name));
         let shape = Shape {
             // A schema has only numbers and texts.
             fingerprint: stable_hash(&encode(&schemas).unwrap_or_default()),

@@ -10,7 +10,7 @@ use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
 use super::watch::Watches;
 use super::watch::meters::{FaultFigures, set_faults};
-use crate::base::{CollectTree, GroupId, NodeKey, Tally, label};
+use crate::base::{CollectTree, GroupId, NodeKey, SharedSort, Tally, label};
 use crate::codec::tag;
 use crate::entity::EntityTypes;
 use crate::entity::controls::Work;
@@ -350,7 +350,7 @@ impl OwnFigures {
 
 fn busiest<T>(mut all: Vec<T>, load: impl Fn(&T) -> u64) -> Vec<T> {
     if all.len() > REPORTED_MAX {
-        all.select_nth_unstable_by_key(REPORTED_MAX, |it| std::cmp::Reverse(load(it)));
+        all.shared_sort_by_key(|it| std::cmp::Reverse(load(it)));
         all.truncate(REPORTED_MAX);
     }
     all

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Repairs;
-use crate::base::{CollectTree, GroupId, Level, NodeKey, label, list};
+use crate::base::{CollectTree, GroupId, Level, NodeKey, SharedSort, label, list};
 use crate::entity::Steering;
 use crate::entity::controls::{Controls, PAUSES_MAX, Pause, Rank, Stage, Trial};
 use crate::ledger::millis;
@@ -111,7 +111,7 @@ impl Repairs {
         let flows = types.flows(tag).unwrap_or_default();
         let mut names: Vec<_> = paused.collect();
         names.extend(flows.iter().map(|flow| flow.name));
-        names.sort_unstable();
+        names.shared_sort();
         names.dedup();
 
         let is_meant = |name: &&str| {
@@ -143,7 +143,7 @@ impl Repairs {
             .filter(|(id, at)| id.is_data(topology.families()) && at.replicas.contains(&node));
         let mut own: Vec<_> = own.map(|(id, at)| (at.replicas[0] != node, *id)).collect();
         // The groups that it leads after the deploy come first, so they move only once.
-        own.sort_unstable();
+        own.shared_sort();
         let groups: Vec<_> = own.into_iter().take(groups_max.get()).map(|(_, id)| id).collect();
 
         self.control(action, |controls| {

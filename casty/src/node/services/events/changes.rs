@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::ClusterEvent;
-use crate::base::{NodeId, NodeKey};
+use crate::base::{NodeId, NodeKey, SharedSort};
 use crate::net::Member;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::raft::Leadership;
@@ -89,7 +89,7 @@ impl Current<'_> {
 }
 
 fn by_id(mut members: Vec<Member>) -> Vec<Member> {
-    members.sort_by(|a, b| (&a.id, a.incarnation).cmp(&(&b.id, b.incarnation)));
+    members.shared_sort_by(|a, b| (&a.id, a.incarnation).cmp(&(&b.id, b.incarnation)));
     members
 }
 

@@ -26,7 +26,7 @@ use self::questions::{Describe, TakeOver};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
-use crate::base::{BUCKETS, GroupId, Level, NodeKey, ThreadRng, label, line};
+use crate::base::{BUCKETS, GroupId, Level, NodeKey, SharedSort, ThreadRng, label, line};
 use crate::codec::EncodeError;
 use crate::entity::table::{encode_loss, encode_split};
 use crate::ledger::millis;
@@ -116,7 +116,7 @@ impl Recoveries {
         }
         let name = |node: &NodeKey| topology.nodes().get(node).map(|entry| entry.id.clone());
         let mut removed: Vec<_> = plan.gone.iter().filter_map(name).collect();
-        removed.sort();
+        removed.shared_sort();
         let report = GroupRecovery {
             group,
             node: name(&plan.node).ok_or_else(|| interrupted(group, "the node was removed"))?,

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::reports::Reports;
 use super::sampler::Sampler;
-use crate::base::{GroupId, Level, NodeId, NodeKey, line, stable_hash_parts};
+use crate::base::{GroupId, Level, NodeId, NodeKey, SharedSort, line, stable_hash_parts};
 use crate::codec::{decode, encode};
 use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Past, Question};
@@ -135,7 +135,7 @@ impl PastKeeper {
     async fn take_over_from_others(&self) -> Option<Past> {
         let asks: Vec<_> = self.charting_nodes().into_iter().map(|node| self.past_of(node).boxed()).collect();
         let mut offers: Vec<_> = join_all(asks).await.into_iter().flatten().collect();
-        offers.sort_by_key(|offer| offer.uptime_ms);
+        offers.shared_sort_by_key(|offer| offer.uptime_ms);
         let Offer { node: source, past, charted, .. } = offers.pop()?;
 
         let deadline = Instant::now() + PAST_STEP_MAX;

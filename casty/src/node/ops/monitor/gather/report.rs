@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Surveyor;
-use crate::base::{CollectTree, NodeKey, label, line};
+use crate::base::{CollectTree, NodeKey, SharedSort, label, line};
 use crate::entity::controls::Rank;
 use crate::ledger::millis;
 use crate::node::cluster::leave::lost_redundancy;
@@ -33,13 +33,13 @@ impl Surveyor {
             ..self.node_report(*node, &survey, report.health.status)
         });
         report.nodes = nodes.collect();
-        report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        report.nodes.shared_sort_by(|a, b| a.id.cmp(&b.id));
 
         let own_events = survey.vitals.values().flat_map(|vitals| vitals.dead_letters.clone()).collect();
         report.events = self.watches.history.report(own_events, audit.change_events());
 
         report.groups = survey.groups.iter().chain(&survey.unused).map(|group| survey.report_of(group)).collect();
-        report.groups.sort_unstable_by_key(|group| group.id);
+        report.groups.shared_sort_by_key(|group| group.id);
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
         report.types = types(declared, &survey.vitals);
         report.calls = survey.calls();
@@ -156,7 +156,7 @@ fn types(declared: impl Iterator<Item = String>, vitals: &BTreeMap<NodeKey, Vita
 
 fn handlers(vitals: BTreeMap<NodeKey, Vitals>) -> Vec<HandlerReport> {
     let mut all: Vec<_> = vitals.into_values().flat_map(|vitals| vitals.handlers).collect();
-    all.sort_unstable_by(|a, b| (&a.entity_type, &a.message).cmp(&(&b.entity_type, &b.message)));
+    all.shared_sort_by(|a, b| (&a.entity_type, &a.message).cmp(&(&b.entity_type, &b.message)));
     all.dedup_by(|next, sum| {
         let is_same = (&next.entity_type, &next.message) == (&sum.entity_type, &sum.message);
         if is_same {

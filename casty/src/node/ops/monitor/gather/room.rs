@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, SharedSort, StableMap};
 use crate::entity::EntityTypes;
 use crate::entity::retention::Room;
 use crate::node::core::Core;
@@ -69,7 +69,7 @@ impl RoomWatch {
             }
 
             let mut nodes: Vec<_> = replicas.iter().map(|(_, node)| *node).collect();
-            nodes.sort_unstable();
+            nodes.shared_sort();
             nodes.dedup();
             disks.retain(|node, _| nodes.contains(node));
             for (node, answer) in self.queries.query_each(nodes, Question::Vitals, PATIENCE).await {

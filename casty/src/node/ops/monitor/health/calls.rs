@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::survey::Survey;
-use crate::base::{CollectTree, Tally, label};
+use crate::base::{CollectTree, SharedSort, Tally, label};
 use crate::entity::{CallCount, FailureKind};
 use crate::node::ops::monitor::view::CallReport;
 use crate::node::ops::report::{Finding, FindingKind, Status};
@@ -82,7 +82,7 @@ impl Survey<'_> {
     /// Returns a finding for each of the messages whose calls fail most.
     pub(super) fn failing_calls(&self) -> Vec<Finding> {
         let mut failing: Vec<_> = self.sums().into_iter().filter(|(_, sum)| sum.is_failing()).collect();
-        failing.sort_by_key(|(_, sum)| Reverse(sum.latest_sum().1));
+        failing.shared_sort_by_key(|(_, sum)| Reverse(sum.latest_sum().1));
         let finding = |((entity_type, message), sum): &((&str, &str), Sum)| {
             let (calls, failed) = sum.latest_sum();
             let percent = failed.saturating_mul(100) / calls.max(1);

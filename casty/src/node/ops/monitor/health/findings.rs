@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::survey::{Standing, Survey};
-use crate::base::{CollectTree, GroupId, NodeKey, label, line};
+use crate::base::{CollectTree, GroupId, NodeKey, SharedSort, label, line};
 use crate::entity::table::StuckCount;
 use crate::net::Role;
 use crate::node::cluster::meta::Stay;
@@ -67,7 +67,7 @@ impl Survey<'_> {
 
         // An operator has chosen a pause, so each fault takes the headline from it.
         findings.extend(self.controls.iter().filter(|it| it.status != Ok).cloned());
-        findings.sort_by_key(|finding| Reverse(finding.status));
+        findings.shared_sort_by_key(|finding| Reverse(finding.status));
         findings
     }
 
@@ -92,7 +92,7 @@ impl Survey<'_> {
         ) {
             findings.push(self.vitals.keys().find_map(look_ups).unwrap_or(unreachable));
         }
-        findings.sort_by_key(|finding| Reverse(finding.status));
+        findings.shared_sort_by_key(|finding| Reverse(finding.status));
         findings.extend(self.damage_findings());
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::survey::Survey;
-use crate::base::NodeKey;
+use crate::base::{NodeKey, SharedSort};
 use crate::node::ops::monitor::protocol::vitals::SlowLink;
 use crate::node::ops::report::words::form;
 use crate::node::ops::report::{Finding, FindingKind, Status};
@@ -18,7 +18,7 @@ impl Survey<'_> {
         }
         let touches = |node: NodeKey, (from, link): &(NodeKey, SlowLink)| *from == node || link.to == node;
         let mut nodes: Vec<_> = self.topology.nodes().iter().collect();
-        nodes.sort_by_key(|(node, entry)| {
+        nodes.shared_sort_by_key(|(node, entry)| {
             (Reverse(links.iter().filter(|link| touches(**node, link)).count()), &entry.id)
         });
 

@@ -13,7 +13,7 @@ pub(crate) mod values;
 
 use std::sync::Arc;
 
-use crate::base::label;
+use crate::base::{SharedSort, label};
 use crate::entity::{EntityTypes, Inspector};
 use crate::node::core::Core;
 use crate::node::ops::report::MonitorError;
@@ -41,7 +41,7 @@ impl Inspectors {
     fn in_groups(&self) -> Vec<Inspector> {
         let mut declared = self.entity_types.declared();
         declared.retain(|declaration| declaration.store.is_none());
-        declared.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        declared.shared_sort_by(|one, other| one.name.cmp(&other.name));
 
         let inspector = |declaration| Inspector::new(self.core.router().clone(), &self.entity_types, declaration);
         declared.into_iter().map(inspector).collect()

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Inspectors;
 use super::runs::RunName;
-use crate::base::{EntityId, Level};
+use crate::base::{EntityId, Level, SharedSort};
 use crate::entity::Inspector;
 use crate::entity::table::{RunFilter, RunLine, RunSearch};
 use crate::ledger::{RunState, StartedBy};
@@ -218,7 +218,7 @@ impl Inspectors {
             runs.extend(lines.into_iter().map(|line| RunSummary::of(entity_type, line)));
         }
 
-        runs.sort_by_key(|run| Reverse(run.began_ms));
+        runs.shared_sort_by_key(|run| Reverse(run.began_ms));
         let has_more = runs.len() > query.limit;
         runs.truncate(query.limit);
         Ok(RunList { runs, has_more })
@@ -241,7 +241,7 @@ impl Inspectors {
             all.runs.extend(list.runs);
             all.has_more |= list.has_more;
         }
-        all.runs.sort_by_key(|run| (run.state.has_ended(), run.state == Queued));
+        all.runs.shared_sort_by_key(|run| (run.state.has_ended(), run.state == Queued));
         Ok(all)
     }
 }

@@ -11,7 +11,7 @@ use super::Inspectors;
 use super::recount::Recount;
 use super::values::{Unshown, show_masked};
 use crate::actor::{Env, Registered};
-use crate::base::{EntityId, Level, StableMap, label, line, stable_hash_parts};
+use crate::base::{EntityId, Level, SharedSort, StableMap, label, line, stable_hash_parts};
 use crate::entity::table::{StuckCount, StuckRow};
 use crate::entity::{Stuck, StuckKind};
 use crate::ledger::{RunKey, StoredMessage, millis};
@@ -174,7 +174,7 @@ fn causes(stuck: &[StuckReport]) -> Vec<StuckCause> {
         }
         causes[place].count += 1;
     }
-    causes.sort_by_key(|cause| Reverse(cause.count));
+    causes.shared_sort_by_key(|cause| Reverse(cause.count));
     causes
 }
 
@@ -231,7 +231,7 @@ impl StuckWork {
         for stuck in &mut stuck {
             stuck.explain(&controls);
         }
-        stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
+        stuck.shared_sort_by_key(|stuck| (stuck.since(), stuck.key()));
         let stuck = Arc::<[Stuck]>::from(stuck);
         self.listing.lock().stuck = errors.is_empty().then(|| (stuck.clone(), count));
         (stuck, count, errors)

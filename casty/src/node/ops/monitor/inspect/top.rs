@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::Inspectors;
 use super::recount::Recount;
-use crate::base::{EntityId, Level, NodeKey, label, line};
+use crate::base::{EntityId, Level, NodeKey, SharedSort, label, line};
 use crate::entity::ranking::{Ranked, TOP_ENTITIES_MAX};
 use crate::entity::table::Sizes;
 use crate::ledger::millis;
@@ -218,7 +218,7 @@ impl Top {
         };
         let mut types: Vec<_> =
             self.inspectors.entity_types.declared().into_iter().map(|it| size_of(it.name)).collect();
-        types.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        types.shared_sort_by(|one, other| one.name.cmp(&other.name));
         let mut all = Sizes::default();
         for sizes in census.sizes.values() {
             all.add(sizes.clone());
@@ -261,7 +261,7 @@ fn overloaded(
             None => all.push(OverloadedEntity { entity_type, id, failed: 0, waiting }),
         }
     }
-    all.sort_by_key(|it| Reverse((it.failed, it.waiting)));
+    all.shared_sort_by_key(|it| Reverse((it.failed, it.waiting)));
     all.truncate(TOP_ENTITIES_MAX);
     all
 }

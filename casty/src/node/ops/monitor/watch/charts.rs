@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::traffic::PERIOD;
-use crate::base::NodeId;
+use crate::base::{NodeId, SharedSort};
 use crate::ledger::millis;
 use crate::node::core::Core;
 use crate::node::ops::monitor::view::{ProcessReport, Sample};
@@ -85,7 +85,7 @@ impl Charts {
     fn inherit(&mut self, node: &NodeId, mut samples: Vec<Sample>, now_ms: u64) {
         samples.extend(self.nodes.remove(node).unwrap_or_default());
         // Of two samples of one period, the later one replaces the earlier one. It may include a restart.
-        samples.sort_unstable_by_key(|sample| (sample.time_ms, sample.calls, sample.handled));
+        samples.shared_sort_by_key(|sample| (sample.time_ms, sample.calls, sample.handled));
         for sample in samples.into_iter().filter(|sample| sample.time_ms.saturating_add(CHART_MS) > now_ms) {
             self.add(node.clone(), sample, now_ms);
         }

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::base::{NodeId, label};
+use crate::base::{NodeId, SharedSort, label};
 use crate::entity::{CallCount, FailureKind};
 use crate::node::ops::monitor::health::calls::FAILING_SHARE;
 use crate::node::ops::monitor::view::Event;
@@ -62,7 +62,7 @@ impl Failures {
     fn keep(&mut self, event: Event) {
         if !self.events.contains(&event) {
             self.events.push(event);
-            self.events.sort_by_key(|event| Reverse(event.time_ms));
+            self.events.shared_sort_by_key(|event| Reverse(event.time_ms));
             self.events.truncate(FAILURE_EVENTS_MAX);
         }
     }

@@ -11,7 +11,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 
 use super::failures::Failures;
 use crate::actor::{DeadLetter, DeadReason};
-use crate::base::{GroupId, NodeId, NodeKey, StableMap, label};
+use crate::base::{GroupId, NodeId, NodeKey, SharedSort, StableMap, label};
 use crate::entity::{CallCount, EntityTypes};
 use crate::ledger::millis;
 use crate::net::Member;
@@ -66,10 +66,10 @@ struct Seen {
 
 /// Returns the events of a report, the newest first. The `lasting` ones all stay.
 fn newest_events(mut events: Vec<Event>, lasting: Vec<Event>) -> Vec<Event> {
-    events.sort_by_key(|event| Reverse(event.time_ms));
+    events.shared_sort_by_key(|event| Reverse(event.time_ms));
     events.truncate(EVENTS_MAX.saturating_sub(lasting.len()));
     events.extend(lasting);
-    events.sort_by_key(|event| Reverse(event.time_ms));
+    events.shared_sort_by_key(|event| Reverse(event.time_ms));
     events
 }
 
@@ -83,7 +83,7 @@ fn merge(own: &mut VecDeque<Event>, others: &[Event], count_max: usize) {
             None => own.push_back(event.clone()),
         }
     }
-    own.make_contiguous().sort_by_key(|event| Reverse(event.time_ms));
+    own.make_contiguous().shared_sort_by_key(|event| Reverse(event.time_ms));
     own.truncate(count_max);
 }
 

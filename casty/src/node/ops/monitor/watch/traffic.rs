@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::history::HistoryWatch;
 use super::meters::{count_calls, name_message};
-use crate::base::{EntityId, label};
+use crate::base::{EntityId, SharedSort, label};
 use crate::entity::{CallCount, EntityTypes};
 use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::Ranks;
@@ -90,7 +90,7 @@ impl TrafficWatch {
             ..sum
         };
         let mut calls: Vec<_> = sums.into_iter().map(named).collect();
-        calls.sort_by_key(|it| std::cmp::Reverse((it.count.failed(), it.count.calls())));
+        calls.shared_sort_by_key(|it| std::cmp::Reverse((it.count.failed(), it.count.calls())));
         calls.truncate(REPORTED_CALLS_MAX);
         calls
     }

@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 pub(crate) use self::tasks::samples;
 pub(crate) use self::tasks::{Outcome, Task};
 use super::compaction::Compaction;
-use crate::base::{NodeId, NodeKey, label, line};
+use crate::base::{NodeId, NodeKey, SharedSort, label, line};
 use crate::entity::table::Hits;
 use crate::node::ask::{NoAnswer, Question, answer_later, ask_all_nodes, ask_node};
 use crate::node::cluster::replicas::Replicas;
@@ -67,7 +67,7 @@ impl Erasure {
             self.check(node, ask_node(&self.core, node, &rewrite).await)?;
             nodes.push(self.core.shown_name(node));
         }
-        nodes.sort();
+        nodes.shared_sort();
         Ok(nodes)
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use crate::base::line;
+use crate::base::{SharedSort, line};
 use crate::node::ops::restore::offline::manifest::{ClusterBackup, MANIFEST};
 
 /// A backup without its manifest is no longer being written after this time.
@@ -93,7 +93,7 @@ impl BackupFolder {
     fn list(&self) -> io::Result<Vec<(PathBuf, Option<ClusterBackup>)>> {
         let names = fs::read_dir(&self.0)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
         let mut paths: Vec<_> = names.iter().filter_map(|name| self.path_of(name.to_str()?)).collect();
-        paths.sort_unstable_by(|a, b| b.cmp(a));
+        paths.shared_sort_by(|a, b| b.cmp(a));
         Ok(paths.into_iter().map(|path| (path.clone(), ClusterBackup::read(path).ok())).collect())
     }
 }

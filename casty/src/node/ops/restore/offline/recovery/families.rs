@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 
 use super::RecoveredGroup;
-use crate::base::{BUCKETS, BoxError, CollectTree, GroupId, NodeKey};
+use crate::base::{BUCKETS, BoxError, CollectTree, GroupId, NodeKey, SharedSort};
 use crate::entity::table::{GroupState, SharedState, encode_split, is_split};
 use crate::node::cluster::splitting::{has_had, store_child};
 use crate::raft::{Birth, Parent, apply_splits, take_over};
@@ -52,7 +52,7 @@ pub(super) async fn take_over_all(
         }
         reports.push(report);
     }
-    reports.sort_unstable_by_key(|report| report.group);
+    reports.shared_sort_by_key(|report| report.group);
     Ok(())
 }
 

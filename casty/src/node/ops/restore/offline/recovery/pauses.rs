@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use super::RecoverError;
-use crate::base::{BoxError, Level};
+use crate::base::{BoxError, Level, SharedSort};
 use crate::entity::controls::{Controls, PAUSES_MAX, Pause};
 use crate::ledger::millis;
 use crate::node::cluster::bootstrap::Charter;
@@ -24,7 +24,7 @@ pub(super) fn pause_all(known: &Known) -> Result<(Controls, Vec<String>), Recove
             names.push(name.clone());
         }
     }
-    names.sort_unstable();
+    names.shared_sort();
 
     let mut controls = known.controls.clone();
     controls.revision += 1;
