@@ -9,7 +9,6 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::calls::Calls;
@@ -19,7 +18,7 @@ use super::links::NodeLinks;
 use super::readiness::Readiness;
 use super::tasks::Tasks;
 use crate::actor::{ActorSystem, Env};
-use crate::base::{GroupId, NodeId, NodeKey};
+use crate::base::{GroupId, NodeId, NodeKey, spawn_blocking_boxed};
 use crate::entity::{Leading, Router};
 use crate::raft::Host;
 use crate::storage::Stores;
@@ -245,7 +244,7 @@ impl Core {
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'static, io::Result<T>> {
         if self.env().handler_threads().is_some() {
-            spawn_blocking(work).map(|done| done?).boxed()
+            spawn_blocking_boxed(work).map(|done| done?).boxed()
         } else {
             // A simulation runs everything on one thread.
             std::future::ready(work()).boxed()

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::control::decode_control;
@@ -14,7 +13,7 @@ use super::ops::repairs::self_repair::{RepairAnswer, RepairMessage, RepairReques
 use super::ops::report::RepairObstacle;
 use super::ops::restore::offline::archive::Scratch;
 use super::{NodeConfig, StartError};
-use crate::base::line;
+use crate::base::{line, spawn_blocking_boxed};
 use crate::net::Listening;
 use crate::storage::{DataFolder, DiskSettings, FolderMember, Identity, StoreError, Stores};
 
@@ -50,7 +49,7 @@ impl FolderAccess {
             return Ok(work(&self.folder)?);
         }
         let folder = self.folder.clone();
-        let done = spawn_blocking(move || work(&folder)).await;
+        let done = spawn_blocking_boxed(move || work(&folder)).await;
         Ok(done.map_err(|ended| StartError::Record(ended.into()))??)
     }
 

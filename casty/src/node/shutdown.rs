@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use super::{Node, NotReady};
 use crate::actor::{Shutdown, ShutdownReport, on_shutdown_signal};
+use crate::base::spawn_boxed_on;
 use crate::entity::LAST_SENDS_MAX;
 
 impl Node {
@@ -131,7 +132,7 @@ impl Drop for Node {
         self.inner.core.tasks().abort_all();
         let (host, stores) = (self.inner.core.host().clone(), self.inner.core.stores().clone());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(async move {
+            spawn_boxed_on(&runtime, async move {
                 host.shutdown().await;
                 stores.close().await;
             });

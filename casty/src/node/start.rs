@@ -8,7 +8,6 @@ use futures_util::future::BoxFuture;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::cluster::admission::Admission;
@@ -53,7 +52,7 @@ use super::services::programs::ProgramExchange;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::registration::Registry;
-use crate::base::{ThreadRng, label, line};
+use crate::base::{ThreadRng, label, line, spawn_blocking_boxed};
 use crate::cell::HandlerThreads;
 use crate::entity::{
     AnnouncedBuild, Choices, EntityTypes, ExternalStore, Regions, Router, RouterRoutes, RouterSettings,
@@ -88,7 +87,7 @@ impl Node {
             }
             // A simulation must not depend on its executable file.
             if config.build.is_none() && !config.nonces_from_seed {
-                config.build = spawn_blocking(builds::default_label).await.unwrap_or_default();
+                config.build = spawn_blocking_boxed(builds::default_label).await.unwrap_or_default();
             }
             claim_entity_stores(&config).await?;
             let found = find_store(&config).await?;

@@ -15,7 +15,7 @@ use super::meters::Meters;
 use super::{
     Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention, elections,
 };
-use crate::base::{GroupId, NodeKey, SharedSort, StableMap};
+use crate::base::{GroupId, NodeKey, SharedSort, StableMap, spawn_boxed_on};
 use crate::storage::{LogPosition, LogStore, MemoryBudget, Vote, durably};
 
 /// All groups of one node. They share the connections to the peers.
@@ -172,7 +172,7 @@ impl Host {
             let (settings, links) = (self.settings.clone(), self.links.clone());
             let seed = self.settings.seed ^ self.me.0 ^ u64::from(group.id().0);
             let is_reluctant = self.is_reluctant.load(Ordering::Relaxed);
-            runtime.spawn(async move {
+            spawn_boxed_on(runtime, async move {
                 elections::replace_leader(group.engine().clone(), peer, settings, links.as_ref(), seed, is_reluctant)
                     .await;
                 group.end_early_election();

@@ -14,6 +14,7 @@ use tokio::runtime::{Handle, Id};
 use tokio::time::Instant;
 
 use crate::actor::cycles::Waits;
+use crate::base::spawn_boxed_on;
 
 /// How long a new ask may wait for its first pass.
 const INTERVAL: Duration = Duration::from_millis(10);
@@ -139,7 +140,7 @@ impl Sweeper {
         let Some(handle) = self.runtime.lock().clone().or_else(|| Handle::try_current().ok()) else { return };
         if !self.awake.swap(true, Ordering::AcqRel) {
             let guard = SweepGuard { sweeper: Arc::clone(self), runtime: handle.id(), done: false };
-            handle.spawn(sweep(guard));
+            spawn_boxed_on(&handle, sweep(guard));
         }
     }
 

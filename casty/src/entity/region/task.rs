@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::task::{JoinSet, spawn_blocking, yield_now};
+use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep};
 
 use super::expiry::Expiry;
@@ -22,7 +22,9 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Haste, Region, RegionParts, Signal};
-use crate::base::{EntityId, NodeKey, Page, ReusableTimeout, disk_wait, label, line, spawn_boxed};
+use crate::base::{
+    EntityId, NodeKey, Page, ReusableTimeout, disk_wait, label, line, spawn_blocking_boxed, spawn_boxed,
+};
 use crate::codec::decode;
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
@@ -142,13 +144,9 @@ impl Task {
         let mut watching = JoinSet::new();
         let env = self.parts.system.env().clone();
         let types = &self.parts.entity_types;
-        watching.spawn(watch(
-            region.clone(),
-            env.clone(),
-            leadership.clone(),
-            types.learned(),
-            types.programs().watch(),
-        ));
+        watching.spawn(
+            watch(region.clone(), env.clone(), leadership.clone(), types.learned(), types.programs().watch()).boxed(),
+        );
         let (mut events, mut timer) = (Events::default(), ReusableTimeout::default());
         let mut last_check = Instant::now();
         while !self.has_stopped {
@@ -522,7 +520,7 @@ impl Task {
                 continue;
             }
             self.region.input_after(self.epoch, async move {
-                let outcome = if has_threads && !is_quick { spawn_blocking(answer).await } else { Ok(answer()) };
+                let outcome = if has_threads && !is_quick { spawn_blocking_boxed(answer).await } else { Ok(answer()) };
                 Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
             });
         }
@@ -571,7 +569,7 @@ impl Task {
                     Err(error) => (Loaded::Failed(format!("cannot read the maps of `{}`: {error}", label(&id))), None),
                 }
             };
-            let loaded = if has_threads { spawn_blocking(read).await } else { Ok(read()) };
+            let loaded = if has_threads { spawn_blocking_boxed(read).await } else { Ok(read()) };
             let (loaded, need) = loaded.unwrap_or((Loaded::Unreadable, None));
             starting.need = need;
             Input::Loaded(starting, loaded)

@@ -12,13 +12,12 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
 use tokio::sync::Notify;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::RunnerParts;
 use super::turn::FAILURE_DELAY_MAX;
 use crate::actor::{AskError, AskFailure};
-use crate::base::{EntityId, Level, label, line};
+use crate::base::{EntityId, Level, label, line, spawn_blocking_boxed};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::builds::{Build, LeftOut};
 use crate::entity::table::{IdRange, Step};
@@ -309,7 +308,8 @@ impl Passes {
         list: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> Result<T, String> {
         let has_threads = self.0.router.env().handler_threads().is_some();
-        let listed = if has_threads { spawn_blocking(list).await.map_err(|error| error.to_string())? } else { list() };
+        let listed =
+            if has_threads { spawn_blocking_boxed(list).await.map_err(|error| error.to_string())? } else { list() };
         listed.map_err(|error| format!("cannot list the entities: {error}"))
     }
 

@@ -13,7 +13,6 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use openraft::{EntryPayload, Membership, OptionalSend};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::core::Core;
@@ -24,7 +23,7 @@ use super::types::{
     Command, EngineVote, Entry, LogId, SnapshotMeta, TypeConfig, engine_vote, log_id, position, stored_vote,
 };
 use super::votes::VoteSaves;
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, spawn_blocking_boxed};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, Vote, durably};
 
 /// The largest size of the entries in one message, in bytes. A single entry may be larger.
@@ -93,7 +92,7 @@ impl LogAdapter {
     /// Reads entries that the store has only on its disk.
     async fn read_disk(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<Entry>> {
         let store = self.store.clone();
-        let reading = spawn_blocking(move || store.read(range, bytes_max));
+        let reading = spawn_blocking_boxed(move || store.read(range, bytes_max));
         self.wait(async { reading.await? }).await?.into_iter().map(library_entry).collect()
     }
 

@@ -11,7 +11,7 @@ use super::saved;
 use super::split::Parent;
 use super::transfers::Transfers;
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership};
-use crate::base::BoxError;
+use crate::base::{BoxError, spawn_blocking_boxed};
 use crate::raft::{Machine, RaftSettings};
 use crate::storage::{FrozenRows, RowReader, SnapshotStore, StagedRows};
 
@@ -136,7 +136,7 @@ impl Replica {
             return work();
         }
         // A panic of the machine becomes an error here.
-        tokio::task::spawn_blocking(work).await?
+        spawn_blocking_boxed(work).await?
     }
 }
 

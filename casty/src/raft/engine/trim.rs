@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::Engine;
 use super::machine::ENTRY_BYTES;
+use crate::base::spawn_blocking_boxed;
 use crate::raft::RaftError;
 use crate::raft::retention::Surplus;
 use crate::storage::LogStore;
@@ -50,7 +50,7 @@ impl Engine {
         if is_unmeasured {
             let log = log.clone();
             // A store that fails stops the group in another place.
-            drop(spawn_blocking(move || log.sizes(0..u64::MAX)).await);
+            drop(spawn_blocking_boxed(move || log.sizes(0..u64::MAX)).await);
         }
 
         loop {

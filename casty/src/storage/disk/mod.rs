@@ -74,13 +74,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use redb::ReadTransaction;
-use tokio::task::spawn_blocking;
 
 use super::{
     BackupError, ChildGroup, DiskTrouble, Flushed, FrozenRows, LogStore, MemoryBudget, StateStore, StoredSnapshot,
     Stores,
 };
-use crate::base::{GroupId, Level, SharedSort, StableMap};
+use crate::base::{GroupId, Level, SharedSort, StableMap, spawn_blocking_boxed};
 use file::StoreFile;
 use free_space::Space;
 use log::DiskLog;
@@ -326,7 +325,7 @@ impl Stores for DiskStores {
 
     fn back_up(&self, folder: PathBuf) -> BoxFuture<'static, Result<(), BackupError>> {
         let (file, writer) = (self.writer.file(), Arc::downgrade(&self.writer));
-        let copied = spawn_blocking(move || {
+        let copied = spawn_blocking_boxed(move || {
             let file = file?;
             // A follower applies committed entries before its own disk has them. A disk with trouble is copied as it is.
             if let Some(writer) = writer.upgrade().filter(|it| it.space() == Space::Enough && it.trouble().is_none()) {
@@ -351,7 +350,7 @@ impl Stores for DiskStores {
             // The rewrite ends when this future is dropped.
             let (caller, _waiting) = tokio::sync::oneshot::channel::<()>();
             let mut check = move |_| if caller.is_closed() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) };
-            spawn_blocking(move || rewrite::rewrite(&writer, &mut check)).await?
+            spawn_blocking_boxed(move || rewrite::rewrite(&writer, &mut check)).await?
         }
         .boxed()
     }
@@ -384,6 +383,6 @@ impl Stores for DiskStores {
         }
         let writer = self.writer.clone();
         // This fails only if the runtime shuts down. The store is then closed when its last handle is dropped.
-        spawn_blocking(move || writer.close()).then(|_| released).boxed()
+        spawn_blocking_boxed(move || writer.close()).then(|_| released).boxed()
     }
 }

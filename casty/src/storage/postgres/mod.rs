@@ -11,14 +11,14 @@ use std::sync::atomic::AtomicUsize;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client, Config, Error, Socket};
 
 pub(super) use self::settings::SettingsError;
 use self::tls::Tls;
-use crate::base::BoxError;
+use crate::base::{BoxError, spawn_blocking_boxed};
 
 /// A connection. It is closed when this is dropped.
 pub(super) struct Connection {
@@ -52,7 +52,7 @@ impl Database {
             // A connection without TLS needs none of the files.
             let tls = if settings.get_ssl_mode() == SslMode::Disable { Tls::default() } else { tls.clone() };
             async move {
-                let connector = spawn_blocking(move || tls.connector()).await??;
+                let connector = spawn_blocking_boxed(move || tls.connector()).await??;
                 Ok(Connection::open(settings, connector).await?)
             }
             .boxed()

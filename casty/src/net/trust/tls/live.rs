@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::load::{Contents, Files, Loaded};
-use crate::base::line;
+use crate::base::{line, spawn_blocking_boxed};
 use crate::net::TlsError;
 
 /// The shortest time between two checks of the files, however many links are made.
@@ -95,7 +95,7 @@ impl Certificates {
         }
         let me = self.clone();
         // This fails if the runtime shuts down or the check panics. Then the current certificates stay in use.
-        let _ = tokio::task::spawn_blocking(move || me.reload_if_changed()).await;
+        let _ = spawn_blocking_boxed(move || me.reload_if_changed()).await;
         match self.state.lock().loaded.clone() {
             Some(loaded) => Ok(loaded),
             None => Err(TlsError::Empty { what: "usable certificate", path: self.files.cert.clone() }),

@@ -11,13 +11,12 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::sources::{READ_AHEAD_MAX, Reader, Stored};
 use super::undo::{has_state_of, only_adding};
 use crate::actor::{AskError, AskFailure, Env};
-use crate::base::{EntityId, Level, ThreadRng, label, line};
+use crate::base::{EntityId, Level, ThreadRng, label, line, spawn_blocking_boxed};
 use crate::codec::{stack, tag};
 use crate::entity::table::STATES_AT_ONCE;
 use crate::entity::{EntityTypes, Inspector, ScanError};
@@ -86,7 +85,7 @@ async fn run_blocking<T: Send + 'static>(env: &Arc<Env>, work: impl FnOnce() -> 
         stack::on_large(|| catch_unwind(AssertUnwindSafe(work)).ok())
     };
     // The work may wait for the runtime, so it needs a thread even in a `TestCluster`. Only a simulation has none.
-    if ThreadRng::is_seeded() { work() } else { spawn_blocking(work).await.ok()? }
+    if ThreadRng::is_seeded() { work() } else { spawn_blocking_boxed(work).await.ok()? }
 }
 
 impl Import {

@@ -9,10 +9,9 @@ use std::sync::Arc;
 use futures_util::{FutureExt, TryStreamExt};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
 
 use super::Scratch;
-use crate::base::{BoxError, GroupId, StableMap};
+use crate::base::{BoxError, GroupId, StableMap, spawn_blocking_boxed};
 use crate::entity::table::{GroupState, SharedState};
 use crate::node::cluster::bootstrap::Charter;
 use crate::node::cluster::meta::{Decisions, Meta};
@@ -45,7 +44,7 @@ pub(super) async fn unpack(
         Ok(scratch)
     };
     // The file blocks, and the store needs the runtime.
-    spawn_blocking(move || {
+    spawn_blocking_boxed(move || {
         runtime.block_on(async {
             tokio::select! {
                 biased;

@@ -7,10 +7,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, TryStreamExt};
 use serde::Serialize;
-use tokio::task::spawn_blocking;
 
 use super::{Scratch, replay};
-use crate::base::{BoxError, GroupId, stable_hash, stable_hash_parts};
+use crate::base::{BoxError, GroupId, spawn_blocking_boxed, stable_hash, stable_hash_parts};
 use crate::node::record::NodeRecord;
 use crate::storage::OfflineFile;
 use crate::storage::archive::name::{Head, Name};
@@ -127,7 +126,7 @@ impl Archive {
 
     async fn digests(&self, timeline: &Timeline, chain: Chain, parent: PathBuf) -> Result<Vec<Digest>, ArchiveError> {
         let scratch = replay::unpack(self.open()?, timeline.place.clone(), chain, parent).await?;
-        let digests = spawn_blocking(move || digests_in(&scratch).map_err(|error| scratch.failure(error)));
+        let digests = spawn_blocking_boxed(move || digests_in(&scratch).map_err(|error| scratch.failure(error)));
         digests.await.map_err(ArchiveError::unavailable)?
     }
 }

@@ -12,13 +12,14 @@ use std::{fmt, io};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use rand::RngExt;
-use tokio::task::spawn_blocking;
 
 pub(super) use self::families::Offline;
 use super::archive::Scratch;
 use super::inspection::{Known, commands_after_snapshot, known};
 use super::manifest::ClusterBackup;
-use crate::base::{CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, debug_as_display, line};
+use crate::base::{
+    CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, debug_as_display, line, spawn_blocking_boxed,
+};
 use crate::codec::encode;
 use crate::entity::controls::{Controls, PAUSES_MAX};
 use crate::entity::table::Replay;
@@ -296,13 +297,13 @@ fn recover_into(mut plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster
         }
         let unpacked = plan.unpack().await?;
         let into = plan.into.clone();
-        let gathered = spawn_blocking(move || gather(plan)).await.map_err(io::Error::other)??;
+        let gathered = spawn_blocking_boxed(move || gather(plan)).await.map_err(io::Error::other)??;
         let Gathered { identity, last_incarnation, charter, level, placed, seen, controls, mut report } = gathered;
         report.point = unpacked.map(|(point, _scratch)| point);
         let recovery = &mut report.recovery;
         let opened = {
             let identity = identity.clone();
-            spawn_blocking(move || DiskStores::open(into, &identity)).await
+            spawn_blocking_boxed(move || DiskStores::open(into, &identity)).await
         };
         let stores = opened.map_err(io::Error::other)??;
         let (incarnation, charter) = (incarnation_after(last_incarnation), with_new_id(charter));
