@@ -15,6 +15,8 @@ mod error;
 mod hash;
 mod ids;
 mod interruption;
+#[cfg(feature = "cluster")]
+mod join;
 mod level;
 mod lineage;
 mod list;
@@ -50,6 +52,8 @@ pub(crate) use hash::stable_hash_each;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 pub use interruption::Interruption;
+#[cfg(feature = "cluster")]
+pub(crate) use join::{join_all, try_join_all};
 pub(crate) use level::{LaterEntry, Level};
 pub use lineage::TraceContext;
 pub(crate) use lineage::{Lineage, Work, may_log};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::TryStreamExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 
 use super::api::listing::{GROUPS_AT_ONCE, Ids, ScanError, Scanner};
@@ -16,7 +16,7 @@ use super::table::{
 };
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::actor::AskFailure;
-use crate::base::{EntityId, GroupId, Level, Span, label};
+use crate::base::{EntityId, GroupId, Level, Span, join_all, label};
 use crate::codec::encode;
 use crate::ledger::{PUT, Put, RunKey, Steer, Story};
 use crate::storage::EntityKey;

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -21,7 +20,7 @@ use super::transport::{Connector, acceptor_handshake, most_common, receive_body,
 use super::trust::Trust;
 use super::wire::{ASKING, Access, HandshakeError, Member, Purpose};
 use super::{Cluster, ClusterError, Discovery, Inbound, Listener, Net, Settings, limits, transport};
-use crate::base::{CollectTree, label};
+use crate::base::{CollectTree, join_all, label};
 
 /// How long the seeds have to answer in total.
 const ANSWER_AFTER: Duration = Duration::from_secs(1);

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use futures_util::future::try_join_all;
-
 use super::NotReady;
 use super::cluster::meta::{Meta, Topology};
 use super::inner::Inner;
 use super::record::Membership;
-use crate::base::{BoxError, GroupId, line};
+use crate::base::{BoxError, GroupId, line, try_join_all};
 use crate::raft::RaftError;
 
 impl Inner {

@@ -3,9 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use futures_util::future::join_all;
-
 use super::Node;
+use crate::base::join_all;
 use crate::entity::region::Haste;
 use crate::entity::table::{RowName, SharedState, order_prefix, rows_prefix};
 use crate::entity::{Choices, EntityTypeError, Stuck};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Region, Signal};
-use crate::base::deadline;
+use crate::base::{deadline, join_all};
 use crate::entity::runner::Course;
 
 /// How long all entities wait for the running handlers. A handler that takes longer is slow.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 pub(crate) use self::leaders::{Answered, Groups, LeaderQuestion, Recipients, Unanswered, ask_leaders};
@@ -18,7 +18,7 @@ use super::control::ControlMessage;
 use super::core::Core;
 use super::links::NodeLinks;
 use super::peers::Capability;
-use crate::base::{NodeKey, line};
+use crate::base::{NodeKey, join_all, line};
 
 /// A question to a node.
 pub(crate) trait Question: Send + Sync {

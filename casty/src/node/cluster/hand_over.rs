@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, interval, sleep, timeout, timeout_at};
 
@@ -15,7 +14,7 @@ use super::meta::{Command, Stay, Topology, Verdict};
 use super::placement::Reconciler;
 use super::proposals::Proposals;
 use super::replicas::Replicas;
-use crate::base::{GroupId, NodeKey, line};
+use crate::base::{GroupId, NodeKey, join_all, line};
 use crate::entity::allocation::Placement;
 use crate::entity::region::{Drain, Hold, Leaving, Pause};
 use crate::node::core::Core;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, join_all};
 use crate::entity::EntityTypes;
 use crate::node::ask::{Question, ask_node, ask_nodes};
 use crate::node::cluster::meta::Topology;

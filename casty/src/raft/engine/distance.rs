@@ -1,11 +1,10 @@
 //! Finds out whether slow links are the reason why a leader is not confirmed.
 
-use futures_util::future::join_all;
 use tokio::time::timeout;
 
 use super::Engine;
 use super::wire::Request;
-use crate::base::NodeKey;
+use crate::base::{NodeKey, join_all};
 
 impl Engine {
     /// Returns whether this leader's links to a majority are too slow, while enough other voters are connected to elect

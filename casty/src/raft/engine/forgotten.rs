@@ -17,7 +17,6 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -29,7 +28,7 @@ use super::leadership::LeadershipWatch;
 use super::mesh::{Mesh, OpenGroup};
 use super::types::AppendRequest;
 use super::wire::{Request, Response};
-use crate::base::{CollectTree, NodeKey};
+use crate::base::{CollectTree, NodeKey, join_all};
 use crate::storage::{LogPosition, LogStore};
 
 /// How long a node waits before it asks the other replicas again.

@@ -5,7 +5,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
 use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -18,7 +17,7 @@ use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
 use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::{saved, split};
-use crate::base::{BoxError, ReusableTimeout, disk_wait};
+use crate::base::{BoxError, ReusableTimeout, disk_wait, try_join_all};
 use crate::raft::{RaftSettings, Read};
 use crate::storage::SnapshotStore;
 

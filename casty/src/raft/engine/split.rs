@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join, join_all};
+use futures_util::future::{BoxFuture, join};
 use openraft::{EntryPayload, Membership};
 use tokio::time::timeout;
 
@@ -17,7 +17,7 @@ use super::take_over::NOBODY;
 use super::types::{Entry, SnapshotMeta, StoredMembership, log_id, position};
 use super::wire::{Request, Response};
 use super::{Engine, layout};
-use crate::base::{BoxError, NodeKey};
+use crate::base::{BoxError, NodeKey, join_all};
 use crate::storage::{LogPosition, StoredSnapshot, Vote};
 
 /// How long the voters may take to save their states before a split.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::feeder::{LedGroup, Request};
 use super::status::Obstacle;
 use super::{MirrorError, Mirroring, RefusedRow};
-use crate::base::{GroupId, Level, NodeKey, label};
+use crate::base::{GroupId, Level, NodeKey, label, try_join_all};
 use crate::entity::table::encode_mirror_step;
 use crate::entity::table::mirrors::{Action, MirrorStep};
 use crate::node::ask::{

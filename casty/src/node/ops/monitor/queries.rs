@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::own::OwnFigures;
@@ -13,7 +13,7 @@ use super::protocol::sections::Sections;
 use super::protocol::vitals::{Troubles, Vitals};
 use super::protocol::{Answer, Query, Question};
 use super::watch::Watches;
-use crate::base::{CollectTree, NodeKey};
+use crate::base::{CollectTree, NodeKey, join_all};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::ask::{self, NoAnswer, ask_node, ask_nodes};

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all, try_join_all};
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
-use crate::base::{GroupId, NodeId, NodeKey, label, line};
+use crate::base::{GroupId, NodeId, NodeKey, join_all, label, line, try_join_all};
 use crate::node::ask::{
     Answered, Groups, LeaderQuestion, Question, ReportedError, Unanswered, answer_later, ask_leaders, ask_node,
     check_node,

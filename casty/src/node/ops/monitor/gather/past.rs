@@ -9,14 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::reports::Reports;
 use super::sampler::Sampler;
-use crate::base::{GroupId, Level, NodeId, NodeKey, SharedSort, line, stable_hash_parts};
+use crate::base::{GroupId, Level, NodeId, NodeKey, SharedSort, join_all, line, stable_hash_parts};
 use crate::codec::{decode, encode};
 use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Past, Question};

@@ -6,14 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Inspectors;
 use super::recount::Recount;
-use crate::base::{EntityId, Level, NodeKey, SharedSort, label, line};
+use crate::base::{EntityId, Level, NodeKey, SharedSort, join_all, label, line};
 use crate::entity::ranking::{Ranked, TOP_ENTITIES_MAX};
 use crate::entity::table::Sizes;
 use crate::ledger::millis;

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use futures_util::future::try_join_all;
 use tokio::sync::{Mutex, oneshot};
 
 use super::archiver::Background;
@@ -12,7 +11,7 @@ use super::cut::positions_in;
 use super::fault::Fault;
 use super::status::Job;
 use super::upload::{Upload, Writer};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, try_join_all};
 use crate::node::cluster::meta::archive::Base;
 use crate::node::ops::restore::backup::protocol::{Part, Step};
 use crate::node::ops::restore::backup::round::{PART_WAIT_MAX, Round};

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::{join, try_join_all};
+use futures_util::future::join;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
@@ -14,7 +14,7 @@ use super::output::Output;
 use super::protocol::{Answer, Part, Step};
 use super::round::{PART_WAIT_MAX, Round};
 use super::{BackupCluster, BackupProgress, Backups, ClusterBackupError, HOLD_TIMEOUTS_MAX};
-use crate::base::{GroupId, NodeKey, label, line};
+use crate::base::{GroupId, NodeKey, label, line, try_join_all};
 use crate::node::cluster::meta::Decisions;
 use crate::node::ops::restore::offline::manifest::{ClusterBackup, rounded};
 use crate::node::record::NodeRecord;

@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::time::{Instant, sleep};
 
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{Backups, ClusterBackupError, HOLD_TIMEOUTS_MAX};
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, try_join_all};
 use crate::node::ask::{NoAnswer, Question, ask_node, check_node, send_and_wait};
 use crate::node::cluster::meta::Topology;
 use crate::node::links::NodeLinks;

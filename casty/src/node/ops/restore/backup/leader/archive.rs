@@ -4,12 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::error::StepError;
 use super::{Source, Task, confirm, meters};
-use crate::base::{GroupId, StableMap};
+use crate::base::{GroupId, StableMap, try_join_all};
 use crate::node::ops::restore::backup::protocol::{Answer, End, Lack};
 use crate::node::ops::restore::backup::{Backups, entries};
 use crate::raft::{Group, Hold, LeaderId};

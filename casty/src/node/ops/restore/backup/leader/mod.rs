@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use self::error::StepError;
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{Backups, HOLD_TIMEOUTS_MAX};
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{GroupId, NodeKey, StableMap, try_join_all};
 use crate::entity::{FrameTransport, region};
 use crate::raft::{self, Freezing, Frozen, Group, LeaderId};
 use crate::storage::StoredSnapshot;
@@ -198,7 +198,7 @@ impl Task {
     }
 
     /// Stops the groups, and waits until the coordinator says that all others have stopped too.
-    async fn hold<T>(
+    async fn hold<T: Send>(
         &mut self,
         holds: Vec<BoxFuture<'_, Result<T, StepError>>>,
         limit: Duration,
