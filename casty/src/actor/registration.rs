@@ -1,7 +1,6 @@
 //! The registry of the program's actor types by wire name. It routes bytes from other nodes to the right type.
 
 use std::any::TypeId;
-use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::{Arc, LazyLock};
 
@@ -9,6 +8,7 @@ use super::message::ReplyCodec;
 use super::remote::{self, Address, RemoteType, Sender, SpawnType};
 use super::reply::{Port, ReplyForm, ReplySink, ReplySlot};
 use super::{Access, Actor, FromId, Handles, WireMessage, WireReply};
+use crate::base::SmallMap;
 use crate::cell::{self, EntityType};
 use crate::codec::{DecodeError, EncodeError, buffer, stack};
 pub use crate::ledger::MessageOf;
@@ -198,8 +198,8 @@ impl<A> NotAnEntity for Probe<A> {}
 ///
 /// Types with the same name cannot be told apart by other nodes, so none of them is in the registry. They still work on their own node.
 pub(crate) struct Registry {
-    types: BTreeMap<&'static str, &'static Registration>,
-    conflicts: BTreeMap<&'static str, RegistryError>,
+    types: SmallMap<&'static str, &'static Registration>,
+    conflicts: SmallMap<&'static str, RegistryError>,
 }
 
 impl Registry {
@@ -210,7 +210,7 @@ impl Registry {
     }
 
     fn new(all: impl IntoIterator<Item = &'static Registration>) -> Self {
-        let (mut types, mut conflicts) = (BTreeMap::new(), BTreeMap::new());
+        let (mut types, mut conflicts) = (SmallMap::new(), SmallMap::new());
         for one in all {
             let found = match types.insert(one.name, one) {
                 Some(other) => Some(RegistryError::same_name(other, one)),
@@ -284,7 +284,7 @@ impl RegistryError {
 
     /// Returns the error for the first two messages of an actor that have the same tag.
     fn same_tag(actor: &Registration) -> Option<Self> {
-        let mut tags = BTreeMap::new();
+        let mut tags = SmallMap::new();
         actor.messages.iter().find_map(|&MessageOf { tag, name, .. }| {
             let first = tags.insert(tag, name)?;
             Some(Self::SameTag { actor: actor.name, tag, first, second: name })

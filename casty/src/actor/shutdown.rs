@@ -1,6 +1,5 @@
 //! Shutdown of an actor system.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -14,7 +13,7 @@ use super::ActorSystem;
 use super::cell::AnyCell;
 use super::directory::{Admission, Directory};
 use super::system::Shared;
-use crate::base::label;
+use crate::base::{SmallMap, label};
 
 /// The default time limit for the actors of a phase to handle their queued messages.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(10);
@@ -37,7 +36,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Shutdown {
     reject: bool,
     drain: Duration,
-    drain_of: BTreeMap<u8, Duration>,
+    drain_of: SmallMap<u8, Duration>,
     stop: Duration,
     abort: Duration,
 }
@@ -46,7 +45,7 @@ impl Shutdown {
     /// Creates a shutdown that drains each phase for at most 10 seconds. Late actors then have one second to stop, and one
     /// more second until their tasks are dropped.
     pub const fn new() -> Self {
-        Self { reject: false, drain: DRAIN_LIMIT, drain_of: BTreeMap::new(), stop: GRACE, abort: GRACE }
+        Self { reject: false, drain: DRAIN_LIMIT, drain_of: SmallMap::new(), stop: GRACE, abort: GRACE }
     }
 
     /// Handles only the current messages. Queued messages go to dead letters, and their callers get an error. The limits on

@@ -30,6 +30,7 @@ mod rng;
 mod sequences;
 #[cfg(feature = "cluster")]
 mod small;
+mod small_map;
 mod sort;
 #[cfg(feature = "cluster")]
 mod tally;
@@ -68,6 +69,7 @@ pub(crate) use rng::ThreadRng;
 pub(crate) use sequences::BySequence;
 #[cfg(feature = "cluster")]
 pub(crate) use small::SmallBytes;
+pub(crate) use small_map::{SmallMap, small_map_of};
 pub(crate) use sort::SharedSort;
 #[cfg(feature = "cluster")]
 pub(crate) use tally::Tally;

@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::table::LEFT_OUT_NAMED_MAX;
-use crate::base::{EntityId, GroupId, label};
+use crate::base::{EntityId, GroupId, SmallMap, label};
 
 /// The progress of the indexes of one type in one group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,8 +46,8 @@ pub(crate) fn quoted<'a>(ids: impl IntoIterator<Item = &'a EntityId>) -> String 
 /// The builds by group and entity type.
 #[derive(Default)]
 pub(crate) struct Builds {
-    running: Mutex<BTreeMap<(GroupId, u32), Build>>,
-    left_out: Mutex<BTreeMap<GroupId, LeftOut>>,
+    running: Mutex<SmallMap<(GroupId, u32), Build>>,
+    left_out: Mutex<SmallMap<GroupId, LeftOut>>,
 }
 
 impl Builds {
@@ -81,8 +81,8 @@ impl Builds {
     }
 
     /// Returns the build of each type, summed over the groups. It leaves out the obstacles, which name entities.
-    pub(crate) fn by_type(&self) -> BTreeMap<u32, Build> {
-        let mut types = BTreeMap::<_, Build>::new();
+    pub(crate) fn by_type(&self) -> SmallMap<u32, Build> {
+        let mut types = SmallMap::<_, Build>::new();
         for ((_, entity_type), build) in &*self.running.lock() {
             let sum = types.entry(*entity_type).or_default();
             sum.done += build.done;

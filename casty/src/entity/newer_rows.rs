@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::Mutex;
 
 use super::table::VariantUsers;
-use crate::base::{EntityId, GroupId, stable_hash};
+use crate::base::{CollectTree, EntityId, GroupId, SmallMap, stable_hash};
 use crate::state::Need;
 
 /// The most newer entities that a node counts for each version of a type in a group.
@@ -21,8 +21,8 @@ type Needs = BTreeMap<EntityId, u32>;
 /// The newer entities by group and entity type.
 #[derive(Default)]
 pub(crate) struct NewerRows {
-    versions: Mutex<BTreeMap<(GroupId, u32), ByVersion>>,
-    variants: Mutex<BTreeMap<(GroupId, u32), Needs>>,
+    versions: Mutex<SmallMap<(GroupId, u32), ByVersion>>,
+    variants: Mutex<SmallMap<(GroupId, u32), Needs>>,
 }
 
 impl NewerRows {
@@ -59,6 +59,6 @@ impl NewerRows {
     pub(crate) fn count(&self, group: GroupId, entity_type: u32) -> BTreeMap<u32, u64> {
         let newer = self.versions.lock();
         let versions = newer.get(&(group, entity_type)).into_iter().flatten();
-        versions.map(|(version, ids)| (*version, ids.len() as u64)).collect()
+        versions.map(|(version, ids)| (*version, ids.len() as u64)).collect_tree()
     }
 }

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::base::NodeKey;
+use crate::base::{NodeKey, SmallMap};
 
 /// The declared entity types that a program can run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ pub(crate) struct Programs {
 #[derive(Default)]
 struct Known {
     own: Outline,
-    peers: BTreeMap<NodeKey, AnnouncedProgram>,
+    peers: SmallMap<NodeKey, AnnouncedProgram>,
 }
 
 impl Known {

@@ -3,7 +3,6 @@
 //! Each node announces its copy of the controls on each link, and obeys the newest copy that it knows. A leader has links to a majority of
 //! its group, so it obeys a pause also while its replica of the meta group is behind.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -11,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::controls::{Controls, Rank, Stage};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, SmallMap};
 
 /// The build and the controls of a node, as the node announces them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +36,7 @@ pub(crate) struct Steering {
 struct Known {
     me: Option<NodeKey>,
     own: AnnouncedBuild,
-    peers: BTreeMap<NodeKey, Peer>,
+    peers: SmallMap<NodeKey, Peer>,
     /// The copy with the highest revision.
     newest: Arc<Controls>,
     /// Whether all copies are stale.

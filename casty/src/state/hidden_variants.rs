@@ -10,7 +10,7 @@ use super::declared::{VALUES, split_name};
 use super::map::split_entry;
 use super::variants::any_entry;
 use super::{Layout, ReadPage, headers_in};
-use crate::base::BoxError;
+use crate::base::{BoxError, SmallMap};
 use crate::codec::events::events_in;
 use crate::codec::fields::StateBytes;
 use crate::codec::{Format, Shape};
@@ -29,7 +29,7 @@ pub(super) struct HiddenVariants {
 }
 
 /// Types by the name of their field.
-type Shapes = BTreeMap<&'static str, fn() -> Shape>;
+type Shapes = SmallMap<&'static str, fn() -> Shape>;
 
 impl HiddenVariants {
     /// Returns `None` if the program has no such types, or meets no newer version.

@@ -3,12 +3,11 @@
 //! The id of an index depends on its type. So the schema of the new version gets the entry `index(name)[first]`, with the type whose id the
 //! tables go on using. The cluster stores it with the version, so that older programs use that id too.
 
-use std::collections::BTreeMap;
-
 use super::declared::INDEX;
 use super::index::id_of_index;
 use super::key_type::{KeyType, SORTED};
 use super::{Gained, Reader, Schemas};
+use crate::base::SmallMap;
 
 /// Ends the name under which a schema has the first type of an index.
 const FIRST: &str = "[first]";
@@ -57,15 +56,18 @@ fn first_type<'a>(schemas: &'a Schemas, index: &str, text: &'a String) -> &'a St
 }
 
 /// Returns the ids that the tables use instead of those that programs compute.
-pub(crate) fn kept_indexes(schemas: &Schemas) -> BTreeMap<u64, u64> {
-    let mut ids = BTreeMap::new();
+pub(crate) fn kept_indexes(schemas: &Schemas) -> SmallMap<u64, u64> {
+    let mut ids = SmallMap::new();
     for schema in schemas.values() {
-        ids.extend(schema.fields.iter().filter_map(|(field, first)| {
+        let kept = schema.fields.iter().filter_map(|(field, first)| {
             let index = field.strip_suffix(FIRST)?;
             let name = index.strip_prefix(INDEX)?.strip_suffix(')')?;
             let id = |text: &str| Some(id_of_index(name, text.strip_prefix(SORTED)?));
             id(schema.fields.get(index)?).zip(id(first))
-        }));
+        });
+        for (computed, stored) in kept {
+            ids.insert(computed, stored);
+        }
     }
     ids
 }
@@ -102,7 +104,7 @@ mod tests {
         let schemas = declared(&[ONE, TWO, TWO, three]);
         assert_eq!(schemas[&4].fields["index(s)[first]"], "sorted [A()]");
         let kept = [TWO, three].map(|(_, index)| (id_of_index("s", index), id_of_index("s", ONE.1)));
-        assert_eq!(kept_indexes(&schemas), kept.into());
+        assert_eq!(kept_indexes(&schemas), kept.into_iter().collect());
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Stored state, written by this version of a program or an earlier one.
 
 use std::any::type_name;
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
@@ -9,7 +8,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::declared::{VALUES, split_name};
 use super::saver::{Captured, Saver};
 use super::{Layout, Migration, StateError};
-use crate::base::CollectTree;
+use crate::base::{SmallMap, small_map_of};
 use crate::codec::fields::StateBytes;
 use crate::codec::{DecodeError, Doubt, EncodeError, Format, Use, decode_prefix, decode_stored};
 
@@ -45,7 +44,7 @@ pub(super) type SaveDefault = fn(&str, &mut Saver<'_>) -> Result<(), EncodeError
 pub struct OldState {
     of: &'static str,
     version: u32,
-    fields: BTreeMap<Box<str>, OldField>,
+    fields: SmallMap<Box<str>, OldField>,
     layout: &'static Layout,
     save_default: SaveDefault,
     /// The running migration.
@@ -101,10 +100,9 @@ impl OldState {
     ) -> Result<Self, StateError> {
         let StateBytes { version, fields } =
             StateBytes::decode(bytes).map_err(|source| StateError::Damaged { of, source })?;
-        let fields = fields
-            .into_iter()
-            .map(|(name, value)| (name.into(), OldField::stored(bytes.slice_ref(value))))
-            .collect_tree();
+        let fields = small_map_of(
+            fields.into_iter().map(|(name, value)| (name.into(), OldField::stored(bytes.slice_ref(value)))),
+        );
         Ok(Self { of, version, fields, layout, save_default, step: Step::default() })
     }
 
@@ -117,7 +115,7 @@ impl OldState {
         let mut state = Self {
             of: type_name::<A>(),
             version,
-            fields: fields.into_iter().collect_tree(),
+            fields: small_map_of(fields),
             layout: A::LAYOUT,
             save_default: A::save_default,
             step: Step::default(),
@@ -204,7 +202,8 @@ impl OldState {
             return self.fields.remove(field);
         }
         let (layout, today) = (self.layout, self.layout.name_today(field));
-        self.fields.extract_if(.., |name, _| layout.name_today(name) == today).next().map(|(_, value)| value)
+        let name = self.fields.keys().find(|name| layout.name_today(name) == today)?.clone();
+        self.fields.remove(&name)
     }
 
     /// Returns the encoded default of a field that a version has added while the entity slept.

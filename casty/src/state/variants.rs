@@ -12,7 +12,7 @@ use super::hidden_variants::HiddenVariants;
 use super::key_type::KeyType;
 use super::map::split_entry;
 use super::{Layout, MAP_PAGE_BYTES_MAX, Schemas, StateSchema, StoredEntries, headers_in};
-use crate::base::{BoxError, Direction, Page, RangeScan, Span};
+use crate::base::{BoxError, Direction, Page, RangeScan, SmallMap, Span};
 use crate::codec::NewVariants;
 use crate::codec::events::events_in;
 use crate::codec::fields::StateBytes;
@@ -118,7 +118,7 @@ impl Gained {
 /// The versions of a state that have variants which a version within their `back_to` lacks, or may have such variants.
 #[derive(Debug)]
 pub(crate) struct Variants {
-    grown: BTreeMap<u32, Grown>,
+    grown: SmallMap<u32, Grown>,
     hidden: Option<HiddenVariants>,
 }
 
@@ -127,19 +127,21 @@ pub(crate) struct Variants {
 struct Grown {
     back_to: u32,
     /// For some versions up to this one: the variants that the version before it lacks.
-    since: BTreeMap<u32, Gained>,
+    since: SmallMap<u32, Gained>,
 }
 
 impl Variants {
     /// Finds the versions among those that have a `back_to`. Most states have none. `own` is the layout of this program.
     pub(crate) fn of(schemas: &Schemas, back_to: &BTreeMap<u32, u32>, own: Option<&Layout>) -> Option<Self> {
-        let mut versions = BTreeMap::new();
+        let mut versions = SmallMap::new();
         for (&version, &back_to) in back_to {
             let Some(schema) = schemas.get(&version) else { continue };
             let included = schemas.range(back_to.min(version)..=version);
-            let mut since = BTreeMap::new();
+            let mut since = SmallMap::new();
             for ((_, earlier), (next, _)) in included.clone().zip(included.skip(1)) {
-                since.extend(Gained::between(earlier, schema).map(|gained| (*next, gained)));
+                if let Some(gained) = Gained::between(earlier, schema) {
+                    since.insert(*next, gained);
+                }
             }
             if !since.is_empty() {
                 versions.insert(version, Grown { back_to, since });

@@ -1,6 +1,6 @@
 //! The parts of a type that are known so far.
 
-use std::collections::BTreeMap;
+use crate::base::SmallMap;
 
 /// The index of a [`Node`].
 pub(super) type Slot = usize;
@@ -54,14 +54,14 @@ pub(super) enum Body {
 #[derive(Debug)]
 pub(super) struct Nodes {
     nodes: Vec<Node>,
-    pub(super) definitions: BTreeMap<Key, Definition>,
+    pub(super) definitions: SmallMap<Key, Definition>,
     /// How many nodes, bodies and variants were discovered.
     pub(super) discoveries: u32,
 }
 
 impl Nodes {
     pub(super) fn new() -> Self {
-        Self { nodes: vec![Node::Unknown], definitions: BTreeMap::new(), discoveries: 0 }
+        Self { nodes: vec![Node::Unknown], definitions: SmallMap::new(), discoveries: 0 }
     }
 
     pub(super) fn get(&self, slot: Slot) -> &Node {

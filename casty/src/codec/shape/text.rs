@@ -1,13 +1,13 @@
 //! Writes a shape as text.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use super::nodes::{Body, Key, Node, Nodes, Slot};
+use crate::base::SmallMap;
 
 /// Returns the text of a type. A struct or an enum is written out the first time, and then only by its name.
 pub(super) fn of(nodes: &Nodes) -> String {
-    let mut text = Text { nodes, out: String::new(), named: BTreeMap::new() };
+    let mut text = Text { nodes, out: String::new(), named: SmallMap::new() };
     text.node(0);
     text.out
 }
@@ -16,7 +16,7 @@ struct Text<'n> {
     nodes: &'n Nodes,
     out: String,
     /// The names of the types that are already written out.
-    named: BTreeMap<Key, String>,
+    named: SmallMap<Key, String>,
 }
 
 impl Text<'_> {

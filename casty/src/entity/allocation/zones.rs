@@ -1,9 +1,7 @@
 //! The zones of the nodes, over which the replicas of each group are spread.
 
-use std::collections::BTreeMap;
-
 use super::meta_votes;
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, SmallMap, StableMap};
 
 /// The zones of the nodes. All nodes without a zone are together in one that has no name.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +32,7 @@ impl Zones {
     /// permits, but not so many that a single zone has to hold a majority. If every number has this problem, the zones do not
     /// matter.
     pub(crate) fn votes(&self, nodes: &[NodeKey]) -> usize {
-        let mut sizes = BTreeMap::<&str, usize>::new();
+        let mut sizes = SmallMap::<&str, usize>::new();
         nodes.iter().for_each(|node| *sizes.entry(self.of(*node)).or_default() += 1);
         let survives = |votes: &usize| {
             let minority = (votes - 1) / 2;

@@ -13,7 +13,7 @@ use std::io;
 use super::places::Places;
 use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
 use super::withdrawals::{Calls, RunHash, run_of, withdrawal};
-use crate::base::{EntityId, GroupId, Home, Level, StableMap};
+use crate::base::{EntityId, GroupId, Home, Level, SmallMap, StableMap};
 use crate::codec::{encode_transient, tag};
 use crate::entity::controls::Controls;
 use crate::entity::shard::home_of;
@@ -55,7 +55,7 @@ pub(super) struct Posts {
     ids: StableMap<(u32, EntityId, Target), QueueId>,
     queues: StableMap<QueueId, Queue>,
     targets: StableMap<Target, Turns>,
-    lanes: BTreeMap<GroupId, Lane>,
+    lanes: SmallMap<GroupId, Lane>,
     /// By the [uptime](Turn::uptime) at which they are ready.
     delayed: BTreeSet<(u64, QueueId)>,
     /// The queue of each post that is under way, or that is the last one of a flight to be marked.
@@ -178,7 +178,7 @@ impl Posts {
             ids: StableMap::default(),
             queues: StableMap::default(),
             targets: StableMap::default(),
-            lanes: BTreeMap::new(),
+            lanes: SmallMap::new(),
             delayed: BTreeSet::new(),
             awaited: StableMap::default(),
             refused: BTreeSet::new(),

@@ -5,12 +5,11 @@
 //! and whenever the time goes back. Each later commit is judged too: it may have been under way then, or it may carry over a time that an
 //! earlier leader has stored.
 
-use std::collections::BTreeMap;
 use std::io;
 
 use super::sweep::{PAGE_PERIOD, TOLERANCE};
 use super::turn::Turn;
-use crate::base::Span;
+use crate::base::{SmallMap, Span, small_map_of};
 use crate::entity::table::{EntityRow, RowName, Timing};
 use crate::ledger::{Ahead, RunRow, Space};
 
@@ -23,7 +22,7 @@ pub(super) const SLOW_PAGE_ROWS: usize = 64;
 #[derive(Default)]
 pub(super) struct Review {
     /// The keys that are left of each entity type.
-    left: BTreeMap<u32, Span>,
+    left: SmallMap<u32, Span>,
     /// The uptime at which the next page is read.
     next_at: u64,
 }
@@ -31,7 +30,7 @@ pub(super) struct Review {
 impl Review {
     /// Begins again with the first reminder of each of these types.
     pub(super) fn begin(&mut self, types: impl Iterator<Item = u32>) {
-        self.left = types.map(|entity_type| (entity_type, Span::default())).collect();
+        self.left = small_map_of(types.map(|entity_type| (entity_type, Span::default())));
     }
 
     /// Reads a page if one is due. Returns the time of the next one.

@@ -24,7 +24,7 @@ use super::settings::EntityTypeSettings;
 use super::steering::Steering;
 use crate::actor::registration::{Registration, Registry, RegistryError};
 use crate::actor::remote::NoEntity;
-use crate::base::{Level, StableMap, label, line};
+use crate::base::{Level, SmallMap, StableMap, label, line};
 use crate::cell::EntityType;
 use crate::codec::tag;
 use crate::ledger::FlowOf;
@@ -94,7 +94,7 @@ struct Declared {
     level_of_back_to: u16,
     variants: Option<Arc<Variants>>,
     /// The ids that tables use for the indexes whose enums have gained variants.
-    kept_indexes: BTreeMap<u64, u64>,
+    kept_indexes: SmallMap<u64, u64>,
 }
 
 impl Declared {
@@ -106,7 +106,7 @@ impl Declared {
 }
 
 /// The Rust type that a node runs for each wire name, if a test has linked several versions of an actor. `None` leaves the actor out.
-pub(crate) type Choices = BTreeMap<&'static str, Option<&'static Registration>>;
+pub(crate) type Choices = SmallMap<&'static str, Option<&'static Registration>>;
 
 /// Whether a program can run an entity type.
 enum Support {
@@ -124,7 +124,7 @@ enum Support {
 #[derive(Clone)]
 pub(crate) struct EntityTypes {
     stores: Arc<[ExternalStore]>,
-    declared: Arc<RwLock<BTreeMap<u32, Declared>>>,
+    declared: Arc<RwLock<SmallMap<u32, Declared>>>,
     /// Notified of each new entity type, and of each new shape of a state.
     learned: Arc<watch::Sender<()>>,
     /// When requests are answered if the program does not set it for the type.
@@ -269,7 +269,7 @@ impl EntityTypes {
     /// Replaces the versions of actors that this node runs, and returns the earlier ones. Running entities keep their version.
     pub(crate) fn choose(&self, choices: Choices) -> Choices {
         let earlier = std::mem::replace(&mut *self.choices.write(), choices);
-        for known in self.declared.write().values_mut() {
+        for (_, known) in self.declared.write().iter_mut() {
             known.support = self.support(&known.declaration);
             known.level_of_back_to = self.level_of_back_to(&known.declaration);
             known.find_variants();

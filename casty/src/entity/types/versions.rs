@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Declared, EntityTypes, Support};
-use crate::base::{CollectTree, NodeKey};
+use crate::base::{CollectTree, NodeKey, SmallMap};
 use crate::entity::programs::{ActorOutline, Outline};
 
 /// The versions that an entity type has had.
@@ -102,7 +102,7 @@ impl EntityTypes {
     /// Returns what this node can run.
     pub(crate) fn outline(&self) -> Outline {
         let mut outline = Outline::default();
-        let mut places = BTreeMap::new();
+        let mut places = SmallMap::new();
         let declared = self.declared.read();
         for (&tag, Declared { declaration, support, .. }) in declared.iter() {
             if let Support::Runnable(run, _) = support

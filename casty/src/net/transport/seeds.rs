@@ -2,7 +2,7 @@
 //! This continues until the node leaves, because a seed may start later than the nodes that ask it, and because after a
 //! partition a seed may be the only node that both sides know.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::handshake::DialledConnection;
 use super::keep::handle_dial_error;
 use super::peers::INTRODUCED_FOR;
-use crate::base::{BoxError, CollectTree, label};
+use crate::base::{BoxError, CollectTree, SmallMap, label};
 use crate::net::Discovery;
 use crate::net::limits::DISCOVERED_MAX;
 use crate::net::mesh::Mesh;
@@ -30,9 +30,9 @@ const CHOICE_MAX: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(crate) struct Seeds {
     /// The node that was last found at each address.
-    members: Mutex<BTreeMap<String, Member>>,
+    members: Mutex<SmallMap<String, Member>>,
     /// The cluster of each seed that has answered or failed. `None`: there was no answer yet.
-    clusters: watch::Sender<BTreeMap<String, Option<Option<u64>>>>,
+    clusters: watch::Sender<SmallMap<String, Option<Option<u64>>>>,
     /// Notified when the seeds must be asked again, although there are links with them.
     ask_again: Notify,
 }
@@ -72,7 +72,7 @@ impl Seeds {
 
 /// Returns the cluster to which most seeds belong.
 pub(in crate::net) fn most_common(clusters: impl Iterator<Item = u64>) -> Option<u64> {
-    let mut seeds = BTreeMap::<u64, usize>::new();
+    let mut seeds = SmallMap::<u64, usize>::new();
     clusters.for_each(|id| *seeds.entry(id).or_default() += 1);
     seeds.into_iter().max_by_key(|(_, count)| *count).map(|(id, _)| id)
 }
@@ -81,7 +81,7 @@ pub(in crate::net) fn most_common(clusters: impl Iterator<Item = u64>) -> Option
 pub(crate) async fn discover(mesh: Arc<Mesh>, discovery: Arc<dyn Discovery>) {
     let mut rng = mesh.rng(b"discovery");
     let mut backoff = mesh.timings.backoff();
-    let mut followed = BTreeMap::new();
+    let mut followed = SmallMap::new();
     while !mesh.leaving.is_cancelled() {
         match find(&mesh, &*discovery).await {
             Ok(found) => {
@@ -115,7 +115,7 @@ async fn find(mesh: &Mesh, discovery: &dyn Discovery) -> Result<BTreeSet<String>
 }
 
 /// Starts to follow new addresses, and stops following those that were not returned again.
-fn follow(mesh: &Arc<Mesh>, followed: &mut BTreeMap<String, DropGuard>, found: BTreeSet<String>) {
+fn follow(mesh: &Arc<Mesh>, followed: &mut SmallMap<String, DropGuard>, found: BTreeSet<String>) {
     followed.retain(|addr, _| found.contains(addr));
     for addr in found {
         if followed.contains_key(&addr) {

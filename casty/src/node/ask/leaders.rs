@@ -1,12 +1,12 @@
 //! Repeats a question until the leader of each group has answered, through elections and splits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use super::{NoAnswer, Question, ask_nodes};
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, SmallMap, label};
 use crate::node::core::Core;
 
 /// The pause after a round in which no further group has answered.
@@ -74,7 +74,7 @@ pub(crate) enum Unanswered<E> {
 /// The groups that have answered.
 #[derive(Debug, Default)]
 pub(crate) struct Answered {
-    ends: BTreeMap<GroupId, Option<u8>>,
+    ends: SmallMap<GroupId, Option<u8>>,
 }
 
 impl Answered {

@@ -9,7 +9,7 @@ use self::balance::Balance;
 pub(crate) use self::load::Load;
 use self::load::Weight;
 use super::{Placement, Placements, Zones};
-use crate::base::{CollectTree, GroupId, NodeKey, SharedSort, StableMap};
+use crate::base::{GroupId, NodeKey, SharedSort, SmallMap, StableMap, small_map_of};
 
 /// No repair of a data group begins while this many change their replicas. Each of them copies its state to a new replica.
 const CHANGES_MAX: usize = 4;
@@ -105,14 +105,14 @@ struct View<'a> {
     /// The weight of each data group. Other groups are too small to count.
     weights: StableMap<GroupId, Weight>,
     /// The weight of the groups that each node holds.
-    held: BTreeMap<NodeKey, f64>,
+    held: SmallMap<NodeKey, f64>,
     /// The weight of the groups that each node should lead.
-    led: BTreeMap<NodeKey, f64>,
+    led: SmallMap<NodeKey, f64>,
 }
 
 impl<'a> View<'a> {
     fn new(layout: &'a Layout<'a>) -> Self {
-        let none = || layout.nodes.keys().map(|node| (*node, 0.0)).collect_tree::<BTreeMap<_, _>>();
+        let none = || small_map_of(layout.nodes.keys().map(|node| (*node, 0.0)));
         let weights = layout.load.weights(layout.data().map(|(group, _)| *group).collect());
         let mut view = Self { layout, weights, held: none(), led: none() };
         for (group, placement) in layout.placements {

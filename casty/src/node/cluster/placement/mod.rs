@@ -15,7 +15,7 @@ mod plan;
 mod rise;
 mod splits;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -36,7 +36,7 @@ use self::splits::Splits;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
-use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
+use crate::base::{CollectTree, GroupId, Level, NodeKey, SmallMap, StableMap, line, small_map_of};
 use crate::entity::allocation::{Load, Zones};
 use crate::entity::controls::Rank;
 use crate::net::Member;
@@ -100,7 +100,7 @@ struct UnderWay {
     /// Since when this node has been unfit to lead.
     unfit_since: Option<Instant>,
     /// Unreachable nodes of the cluster, and since when.
-    absent: BTreeMap<NodeKey, Instant>,
+    absent: SmallMap<NodeKey, Instant>,
     /// Since when this node has led the meta group. Its predecessor may have seen nodes that this one could not reach.
     leads_since: Option<Instant>,
     /// The zones of the nodes. Every node remembers them, because it may have to replace replicas on unreachable nodes.
@@ -476,7 +476,7 @@ impl Reconciler {
         let now = Instant::now();
         let mut under_way = self.under_way.lock();
         let leads_since = *under_way.leads_since.get_or_insert(now);
-        let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
+        let absent = small_map_of(under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))));
         // Gossip lists a crashed node for some more seconds. It must get no replicas, and must not count as having returned.
         let reachable = members.iter().map(|member| member.key).filter(|node| self.core.reaches(*node)).collect_tree();
         let belongs = |member: &Member| self.replicas.origins().is_known(member.key);

@@ -1,11 +1,11 @@
 //! Chooses the next decisions of the meta group from its earlier decisions and the reachable nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, SmallMap};
 use crate::entity::allocation::{Layout, Load, NodeStatus, Zones, rebalance, short_of_replicas, splits};
 use crate::net::{Member, Role};
 use crate::node::cluster::meta::{Command, Stay, Topology};
@@ -17,7 +17,7 @@ pub(super) struct View {
     /// All reachable nodes.
     pub(super) reachable: BTreeSet<NodeKey>,
     /// The unreachable nodes of the cluster, and since when.
-    pub(super) absent: BTreeMap<NodeKey, Instant>,
+    pub(super) absent: SmallMap<NodeKey, Instant>,
     /// The zones of the nodes, also of the unreachable ones.
     pub(super) zones: Zones,
     pub(super) load: Load,

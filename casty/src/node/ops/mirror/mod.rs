@@ -16,7 +16,7 @@ mod start;
 pub(crate) mod status;
 pub(crate) mod views;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub use self::handle::{Mirror, RefusedRow};
 use self::program::Program;
 pub use self::start::StartMirror;
 use self::status::Progress;
-use crate::base::{GroupId, spawn_boxed};
+use crate::base::{GroupId, SmallMap, spawn_boxed};
 use crate::ledger::millis;
 use crate::node::NodeConfig;
 use crate::node::cluster::replicas::Replicas;
@@ -49,9 +49,9 @@ pub(crate) struct Mirroring {
     replicas: Arc<Replicas>,
     is_held: bool,
     /// The mirrors that the program has started, by name.
-    programs: Mutex<BTreeMap<String, Arc<Program>>>,
+    programs: Mutex<SmallMap<String, Arc<Program>>>,
     programs_changed: Notify,
-    feeds: Mutex<BTreeMap<(String, GroupId), Feed>>,
+    feeds: Mutex<SmallMap<(String, GroupId), Feed>>,
 }
 
 /// A running feeder, as the rest of its node sees it.
@@ -84,7 +84,7 @@ impl Mirroring {
     /// Starts and stops feeders until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut leaders = self.core.router().watch_leaders();
-        let mut tasks = BTreeMap::new();
+        let mut tasks = SmallMap::new();
         let mut measured = BTreeSet::new();
         loop {
             leaders.mark_unchanged();
@@ -101,7 +101,7 @@ impl Mirroring {
     }
 
     /// Gives each led group a feeder for each mirror that its table or the program has.
-    fn arrange(self: &Arc<Self>, tasks: &mut BTreeMap<(String, GroupId), AbortOnDropHandle<()>>) {
+    fn arrange(self: &Arc<Self>, tasks: &mut SmallMap<(String, GroupId), AbortOnDropHandle<()>>) {
         let programs = self.programs.lock().clone();
         let mut feeds = self.feeds.lock();
         let mut earlier = std::mem::take(&mut *feeds);

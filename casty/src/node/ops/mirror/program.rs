@@ -1,11 +1,11 @@
 //! A mirror as the program of this node has started it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::MirrorError;
+use crate::base::SmallMap;
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal, Shape};
 #[cfg(feature = "export")]
@@ -17,7 +17,7 @@ pub(super) struct Program {
     pub(super) source: Arc<Source>,
     pub(super) shape: Shape,
     /// The name and the code of each entity type, by its tag.
-    pub(super) types: BTreeMap<u32, (Arc<str>, Box<dyn MirroredType>)>,
+    pub(super) types: SmallMap<u32, (Arc<str>, Box<dyn MirroredType>)>,
 }
 
 /// The changes of one entity in the order of a batch, each with the row from which it stems.

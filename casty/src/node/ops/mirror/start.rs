@@ -1,6 +1,5 @@
 //! Starts a mirror on a node.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use super::program::{MirroredType, Program};
 #[cfg(feature = "export")]
 use super::render::Mirrored;
 use super::{Mirror, MirrorError, Mirroring};
-use crate::base::{SharedSort, stable_hash};
+use crate::base::{CollectTree, SharedSort, SmallMap, stable_hash};
 use crate::codec::{encode, tag};
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
@@ -89,7 +88,7 @@ impl StartMirror {
             return Err(MirrorError::NoTypes);
         }
         let mut schemas = Vec::new();
-        let mut types = BTreeMap::new();
+        let mut types = SmallMap::new();
         for mirrored in self.types {
             let schema = mirrored.schema();
             let refused = |why| MirrorError::Type { entity_type: schema.name.clone(), why };
@@ -103,7 +102,7 @@ impl StartMirror {
         let shape = Shape {
             // A schema has only numbers and texts.
             fingerprint: stable_hash(&encode(&schemas).unwrap_or_default()),
-            types: types.iter().map(|(tag, (_, mirrored))| (*tag, mirrored.maps())).collect(),
+            types: types.iter().map(|(tag, (_, mirrored))| (*tag, mirrored.maps())).collect_tree(),
             bytes_max: self.bytes_max,
         };
         let cluster = self.mirroring.core.system().name().to_owned();

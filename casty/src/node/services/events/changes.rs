@@ -1,9 +1,7 @@
 //! Derives events from the difference between the published and the current state of the cluster. Pure.
 
-use std::collections::BTreeMap;
-
 use super::ClusterEvent;
-use crate::base::{NodeId, NodeKey, SharedSort};
+use crate::base::{NodeId, NodeKey, SharedSort, SmallMap};
 use crate::net::Member;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::raft::Leadership;
@@ -23,7 +21,7 @@ pub(super) struct Current<'a> {
 #[derive(Debug, Default)]
 pub(super) struct Published {
     /// The members that were published as up, by key, and whether the last event said that they are up.
-    members: BTreeMap<NodeKey, (Member, bool)>,
+    members: SmallMap<NodeKey, (Member, bool)>,
     leader: Option<NodeId>,
 }
 
@@ -43,8 +41,15 @@ impl Published {
     }
 
     fn left(&mut self, now: &Current<'_>) -> Vec<Member> {
-        let gone = self.members.extract_if(.., |key, _| !now.topology.nodes().contains_key(key));
-        by_id(gone.map(|(_, (member, _))| member).collect())
+        let mut gone = Vec::new();
+        self.members.retain(|key, (member, _)| {
+            let stays = now.topology.nodes().contains_key(key);
+            if !stays {
+                gone.push(member.clone());
+            }
+            stays
+        });
+        by_id(gone)
     }
 
     fn lost(&mut self, now: &Current<'_>) -> Vec<Member> {

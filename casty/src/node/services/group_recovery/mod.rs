@@ -13,7 +13,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use self::questions::{Describe, TakeOver};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
-use crate::base::{BUCKETS, GroupId, Level, NodeKey, SharedSort, ThreadRng, label, line};
+use crate::base::{BUCKETS, GroupId, Level, NodeKey, SharedSort, SmallMap, ThreadRng, label, line, small_map_of};
 use crate::codec::EncodeError;
 use crate::entity::table::{encode_loss, encode_split};
 use crate::ledger::millis;
@@ -157,7 +157,7 @@ impl Recoveries {
         &self,
         group: GroupId,
         topology: &Topology,
-    ) -> Result<BTreeMap<NodeKey, ReplicaReport>, RecoverGroupError> {
+    ) -> Result<SmallMap<NodeKey, ReplicaReport>, RecoverGroupError> {
         let links = self.core.links();
         let deadline = Instant::now() + SURVEY_MAX;
         let reachable = || {
@@ -167,7 +167,7 @@ impl Recoveries {
         };
 
         let others = reachable().iter().map(|member| member.key).filter(|node| *node != self.core.me()).collect();
-        let mut replicas = BTreeMap::from([(self.core.me(), self.replica_report(group))]);
+        let mut replicas = small_map_of([(self.core.me(), self.replica_report(group))]);
         for (node, answer) in ask_nodes(&self.core, others, &Describe { recoveries: self, group }).await {
             if let Ok(RecoveryAnswer::Replica(replica)) = answer {
                 replicas.insert(node, replica);

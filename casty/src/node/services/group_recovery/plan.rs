@@ -1,9 +1,9 @@
 //! Chooses the node with which a group continues, and the nodes that the cluster gives up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::report::{RecoverGroupError, ReplicaReport};
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, SmallMap};
 use crate::net::{Member, Role};
 use crate::node::cluster::meta::{Command, Topology};
 
@@ -27,7 +27,7 @@ impl Plan {
     pub(super) fn new(
         group: GroupId,
         topology: &Topology,
-        replicas: &BTreeMap<NodeKey, ReplicaReport>,
+        replicas: &SmallMap<NodeKey, ReplicaReport>,
     ) -> Result<Self, RecoverGroupError> {
         let placement = topology.placements().get(&group).ok_or(RecoverGroupError::NoSuchGroup { group })?;
         let may_vote = |node: &NodeKey| {

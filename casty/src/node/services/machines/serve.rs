@@ -1,6 +1,5 @@
 //! Serves the requests of other nodes to this node's state machines, and expires the answers that the machines keep.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +11,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::adapter::{Adapter, Entry, MachineCopy};
 use super::{Applied, MachineMessage};
-use crate::base::{GroupId, NodeKey, line};
+use crate::base::{GroupId, NodeKey, SmallMap, line};
 use crate::codec::{decode, encode};
 use crate::entity::Expiry;
 use crate::net::Lane;
@@ -34,7 +33,7 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 pub(crate) struct Copies {
     core: Arc<Core>,
     replicas: Arc<Replicas>,
-    open: Mutex<BTreeMap<GroupId, AnyMachine>>,
+    open: Mutex<SmallMap<GroupId, AnyMachine>>,
     /// Locked while a group is opened or dropped. It has the number of former groups whose data this run has deleted.
     pub(super) changing: tokio::sync::Mutex<usize>,
     served: Arc<Semaphore>,
@@ -193,7 +192,7 @@ impl Copies {
     pub(crate) async fn expire_senders(self: Arc<Self>) {
         let mut period = interval(self.core.env().idle_period(EXPIRY_PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut expiries = BTreeMap::<GroupId, Expiry>::new();
+        let mut expiries = SmallMap::<GroupId, Expiry>::new();
         loop {
             period.tick().await;
             let machines: Vec<_> = self.open.lock().values().cloned().collect();

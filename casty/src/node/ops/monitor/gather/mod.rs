@@ -74,7 +74,9 @@ impl Surveyor {
         }
         for &node in topology.nodes().keys() {
             let Some(member) = self.watches.history.last_member(node) else { continue };
-            survey.zones.extend(member.zone().map(|zone| (node, zone.to_owned())));
+            if let Some(zone) = member.zone() {
+                survey.zones.insert(node, zone.to_owned());
+            }
             survey.addresses.insert(node, member.addr);
         }
 

@@ -1,10 +1,9 @@
 //! The calls of all nodes, and the findings about them. Pure.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 use super::survey::Survey;
-use crate::base::{CollectTree, SharedSort, Tally, label};
+use crate::base::{CollectTree, SharedSort, SmallMap, Tally, label};
 use crate::entity::{CallCount, FailureKind};
 use crate::node::ops::monitor::view::CallReport;
 use crate::node::ops::report::{Finding, FindingKind, Status};
@@ -48,8 +47,8 @@ fn added(one: (u64, u64), other: (u64, u64)) -> (u64, u64) {
 }
 
 impl Survey<'_> {
-    fn sums(&self) -> BTreeMap<(&str, &str), Sum> {
-        let mut sums = BTreeMap::<_, Sum>::new();
+    fn sums(&self) -> SmallMap<(&str, &str), Sum> {
+        let mut sums = SmallMap::<_, Sum>::new();
         for concerns in self.vitals.values().filter_map(|vitals| vitals.concerns.as_ref()) {
             for calls in &concerns.calls {
                 let sum = sums.entry((&*calls.entity_type, &*calls.message)).or_default();

@@ -1,9 +1,7 @@
 //! The findings about pauses, and about builds that do not lead yet.
 
-use std::collections::BTreeMap;
-
 use super::survey::Survey;
-use crate::base::label;
+use crate::base::{SmallMap, label};
 use crate::entity::Steering;
 use crate::entity::controls::{Pause, Rank, Stage};
 use crate::net::Role;
@@ -15,7 +13,7 @@ impl Survey<'_> {
         let controls = steering.controls();
         let mut findings: Vec<_> = controls.pauses.iter().map(|pause| paused(pause, self.now)).collect();
 
-        let mut unproven = BTreeMap::<_, Vec<_>>::new();
+        let mut unproven = SmallMap::<_, Vec<_>>::new();
         for (&node, entry) in self.topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica) {
             let Some(build) = steering.build_of(node) else { continue };
             match steering.rank(node, None) {

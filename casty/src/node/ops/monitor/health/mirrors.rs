@@ -1,16 +1,14 @@
 //! Sums up what the leaders of all groups say about each mirror.
 
-use std::collections::BTreeMap;
-
 use super::survey::Survey;
-use crate::base::Level;
+use crate::base::{Level, SmallMap, small_map_of};
 use crate::node::ops::mirror::status::{Figures, Obstacle};
 
 impl Survey<'_> {
     /// Returns the mirrors that any program or any group has.
-    pub(crate) fn mirrors(&self) -> BTreeMap<&str, Figures> {
+    pub(crate) fn mirrors(&self) -> SmallMap<&str, Figures> {
         let names = self.vitals.values().flat_map(|vitals| vitals.troubles.mirrors.keys());
-        let mut mirrors: BTreeMap<_, _> = names.map(|name| (name.as_str(), Figures::default())).collect();
+        let mut mirrors = small_map_of(names.map(|name| (name.as_str(), Figures::default())));
         for (name, sum) in &mut mirrors {
             if self.topology.level().number < Level::MIRRORS {
                 *sum = Figures::blocked(Obstacle::Level);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::deploys::Newer;
-use crate::base::{CollectTree, GroupId, NodeKey, label, line};
+use crate::base::{CollectTree, GroupId, NodeKey, SmallMap, label, line, small_map_of};
 use crate::entity::Versions;
 use crate::entity::allocation::Placement;
 use crate::entity::controls::Work;
@@ -32,9 +32,9 @@ pub(crate) struct Survey<'a> {
     /// The nodes of the cluster that run again without their data, and wait to be admitted.
     pub(crate) returned: BTreeSet<NodeKey>,
     /// The last known address of each node.
-    pub(crate) addresses: BTreeMap<NodeKey, String>,
+    pub(crate) addresses: SmallMap<NodeKey, String>,
     /// The last known zone of each node that has one.
-    pub(crate) zones: BTreeMap<NodeKey, String>,
+    pub(crate) zones: SmallMap<NodeKey, String>,
     /// The entity types with several versions.
     pub(super) versions: Vec<Versions>,
     /// The nodes that have said that they should not lead.
@@ -208,8 +208,8 @@ impl<'a> Survey<'a> {
             groups,
             unused,
             returned: BTreeSet::new(),
-            addresses: BTreeMap::new(),
-            zones: BTreeMap::new(),
+            addresses: SmallMap::new(),
+            zones: SmallMap::new(),
             versions: Vec::new(),
             unfit: BTreeSet::new(),
             controls: Vec::new(),
@@ -444,8 +444,8 @@ impl<'a> Survey<'a> {
             () => ReplicaState::Learner,
         };
         let planned = placement.iter().flat_map(|placement| &placement.replicas);
-        let replicas: BTreeMap<_, _> =
-            voters.iter().chain(planned).filter_map(|node| Some((id_of(node)?, state_of(node)))).collect_tree();
+        let replicas =
+            small_map_of(voters.iter().chain(planned).filter_map(|node| Some((id_of(node)?, state_of(node)))));
         GroupReport {
             id: group.id,
             kind: match group.id {

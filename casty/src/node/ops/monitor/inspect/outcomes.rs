@@ -1,11 +1,9 @@
 //! Counts how the kept runs of each flow have ended.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 
 use super::Inspectors;
-use crate::base::line;
+use crate::base::{SmallMap, line};
 use crate::entity::table::{Place, RunCount, RunCounts};
 use crate::ledger::RunState;
 use crate::node::ops::report::MonitorError;
@@ -45,7 +43,7 @@ pub struct OutcomeCount {
 
 impl OutcomeCount {
     fn all_of(entity_type: &str, counts: RunCounts) -> impl Iterator<Item = Self> {
-        let mut flows = BTreeMap::new();
+        let mut flows = SmallMap::new();
         for ((flow, _, place), RunCount { runs, stuck, earliest: (ended, _) }) in counts.0 {
             let Place::Ended { state, is_recent } = place else { continue };
             let new =
@@ -60,7 +58,7 @@ impl OutcomeCount {
             count.last_minute += if is_recent { runs } else { 0 };
             count.since_ms = count.since_ms.min(ended);
         }
-        flows.into_values()
+        flows.into_iter().map(|(_, count)| count)
     }
 }
 

@@ -1,12 +1,12 @@
 //! Keeps the last hour of the charts.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::traffic::PERIOD;
-use crate::base::{NodeId, SharedSort};
+use crate::base::{NodeId, SharedSort, SmallMap};
 use crate::ledger::millis;
 use crate::node::core::Core;
 use crate::node::ops::monitor::view::{ProcessReport, Sample};
@@ -25,7 +25,7 @@ const CHARTED_NODES_MAX: usize = 256;
 #[derive(Default)]
 struct Charts {
     /// The samples of each node, the oldest first.
-    nodes: BTreeMap<NodeId, VecDeque<Sample>>,
+    nodes: SmallMap<NodeId, VecDeque<Sample>>,
 }
 
 impl Sample {
@@ -69,7 +69,7 @@ impl Charts {
     /// Returns the samples of one node or of the cluster that end after `after_ms`.
     fn samples(&self, node: Option<&NodeId>, after_ms: u64, now_ms: u64) -> Vec<Sample> {
         let after_ms = after_ms.max(now_ms.saturating_sub(CHART_MS));
-        let mut sums = BTreeMap::new();
+        let mut sums = SmallMap::new();
         for (_, samples) in self.nodes.iter().filter(|(id, _)| node.is_none_or(|node| node == *id)) {
             for sample in samples.iter().rev().take_while(|sample| sample.time_ms > after_ms) {
                 let time_ms = sample.time_ms;
@@ -78,7 +78,7 @@ impl Charts {
         }
         // Each node ends its period at its own tick, so the newest sum may still lack some.
         let is_complete = |sum: &Sample| node.is_some() || sum.time_ms.saturating_add(PERIOD_MS / 2) <= now_ms;
-        sums.into_values().filter(is_complete).collect()
+        sums.into_iter().map(|(_, sum)| sum).filter(is_complete).collect()
     }
 
     /// Adds the samples that another process has kept of a node.

@@ -4,9 +4,8 @@
 //! other events, whose format has no kind, so they are recognized by their first words.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
-use crate::base::{NodeId, SharedSort, label};
+use crate::base::{NodeId, SharedSort, SmallMap, label};
 use crate::entity::{CallCount, FailureKind};
 use crate::node::ops::monitor::health::calls::FAILING_SHARE;
 use crate::node::ops::monitor::view::Event;
@@ -25,7 +24,7 @@ pub(super) struct Failures {
     /// The newest first.
     events: Vec<Event>,
     /// The series that have not ended, by the subject of their events.
-    open: BTreeMap<String, Series>,
+    open: SmallMap<String, Series>,
 }
 
 #[derive(Default)]
@@ -73,7 +72,7 @@ impl Failures {
         me: &NodeId,
         since_ms: u64,
         until_ms: u64,
-        calls: &BTreeMap<(String, &str), CallCount>,
+        calls: &SmallMap<(String, &str), CallCount>,
     ) {
         for ((entity_type, message), count) in calls.iter().filter(|(_, count)| count.failed() > 0) {
             let causes = || FailureKind::NAMES.into_iter().zip(count.failures);
@@ -116,7 +115,8 @@ mod tests {
         let mut failures = Failures::default();
         for (since_ms, failed) in [(0, 4), (5_000, 5), (10_000, 0), (30_000, 50), (90_000, 0)] {
             let count = CallCount { times: vec![100], failures: [failed, 0, 0, 0, 0, 0] };
-            failures.see(&"a".into(), since_ms, since_ms + 5_000, &[(("bank".to_owned(), "Pay"), count)].into());
+            let calls = crate::base::small_map_of([(("bank".to_owned(), "Pay"), count)]);
+            failures.see(&"a".into(), since_ms, since_ms + 5_000, &calls);
         }
         let mut repeated = failures.events().collect();
         failures.take_from(&mut repeated);

@@ -11,7 +11,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 
 use super::failures::Failures;
 use crate::actor::{DeadLetter, DeadReason};
-use crate::base::{GroupId, NodeId, NodeKey, SharedSort, StableMap, label};
+use crate::base::{GroupId, NodeId, NodeKey, SharedSort, SmallMap, StableMap, label};
 use crate::entity::{CallCount, EntityTypes};
 use crate::ledger::millis;
 use crate::net::Member;
@@ -228,7 +228,7 @@ impl History {
     }
 
     fn see_leaders(&mut self, now: u64, leaders: Vec<(GroupId, NodeKey)>) {
-        let mut taken = BTreeMap::<NodeKey, Vec<GroupId>>::new();
+        let mut taken = SmallMap::<NodeKey, Vec<GroupId>>::new();
         for (group, leader) in leaders {
             if self.leaders.insert(group, leader).is_some_and(|before| before != leader) {
                 taken.entry(leader).or_default().push(group);
@@ -313,7 +313,7 @@ impl HistoryWatch {
     }
 
     /// Takes the calls of a period that has just ended.
-    pub(super) fn see_calls(&self, length: Duration, calls: &BTreeMap<(String, &str), CallCount>) {
+    pub(super) fn see_calls(&self, length: Duration, calls: &SmallMap<(String, &str), CallCount>) {
         let now_ms = millis(self.core.env().now());
         let since_ms = now_ms.saturating_sub(length.as_millis() as u64);
         self.history.lock().failures.see(self.core.id(), since_ms, now_ms, calls);

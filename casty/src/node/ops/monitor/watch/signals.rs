@@ -1,6 +1,5 @@
 //! Keeps what the program says about itself through its monitor, and passes it an operator's request to leave.
 
-use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::base::line;
+use crate::base::{SmallMap, line};
 use crate::net::CertificateState;
 use crate::node::ops::monitor::protocol::vitals::HttpLimit;
 
@@ -23,7 +22,7 @@ pub(crate) struct Signals {
     first_monitor: OnceLock<()>,
     start_fault: Mutex<Option<String>>,
     /// The certificates that the program serves, by port.
-    https_chains: Mutex<BTreeMap<u16, Vec<Vec<u8>>>>,
+    https_chains: Mutex<SmallMap<u16, Vec<Vec<u8>>>>,
     /// The last limit of an HTTP server that has turned a caller away, and when it did.
     http_limit: Mutex<Option<(HttpLimit, Instant)>>,
     /// Its receivers wait for a request to leave.

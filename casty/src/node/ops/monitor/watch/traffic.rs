@@ -1,6 +1,6 @@
 //! The calls of the last minute on one node: how many have failed, how long they took, and which entities got them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::history::HistoryWatch;
 use super::meters::{count_calls, name_message};
-use crate::base::{EntityId, SharedSort, label};
+use crate::base::{EntityId, SharedSort, SmallMap, label};
 use crate::entity::{CallCount, EntityTypes};
 use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::Ranks;
@@ -45,7 +45,7 @@ struct Traffic {
 struct Period {
     length: Duration,
     /// By the names of the type and of the message.
-    calls: BTreeMap<(String, &'static str), CallCount>,
+    calls: SmallMap<(String, &'static str), CallCount>,
     ranks: Ranks,
 }
 
@@ -72,7 +72,7 @@ impl TrafficWatch {
 
     pub(crate) fn calls(&self) -> Vec<NodeCalls> {
         let traffic = self.traffic.lock();
-        let mut sums = BTreeMap::<_, NodeCalls>::new();
+        let mut sums = SmallMap::<_, NodeCalls>::new();
         for (age, period) in traffic.periods.iter().enumerate() {
             for (key, count) in &period.calls {
                 let sum = sums.entry(key).or_default();
@@ -99,7 +99,7 @@ impl TrafficWatch {
     pub(crate) fn end_period(&self, length: Duration, history: &HistoryWatch) -> CallCount {
         self.name_messages();
         let taken = self.core.router().take_calls();
-        let mut calls = BTreeMap::<_, CallCount>::new();
+        let mut calls = SmallMap::<_, CallCount>::new();
         let mut sum = CallCount::default();
         for ((entity_type, message), count) in taken.counts {
             sum.add(&count);

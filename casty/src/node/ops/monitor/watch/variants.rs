@@ -1,6 +1,5 @@
 //! Counts the entities that use a variant which the program of some node lacks.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::versions::Counted;
-use crate::base::line;
+use crate::base::{SmallMap, line};
 use crate::entity::table::{SharedState, VariantUsers};
 use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
@@ -36,7 +35,7 @@ type Key = (Counted, u32, u32);
 pub(crate) struct VariantWatch {
     core: Arc<Core>,
     replicas: Arc<Replicas>,
-    counts: Mutex<BTreeMap<Key, Arc<Mutex<Count>>>>,
+    counts: Mutex<SmallMap<Key, Arc<Mutex<Count>>>>,
 }
 
 impl VariantWatch {

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use crate::base::{CollectTree, GroupId, line, stable_hash};
+use crate::base::{CollectTree, GroupId, SmallMap, line, stable_hash};
 use crate::codec::{encode, tag};
 use crate::entity::table::{SharedState, VersionCounts};
 use crate::entity::{EntityTypes, Versions};
@@ -29,7 +29,7 @@ pub(crate) struct VersionWatch {
     entity_types: EntityTypes,
     replicas: Arc<Replicas>,
     /// No entity gets a version that its leader does not have, so one count serves a whole leadership.
-    counts: Mutex<BTreeMap<Counted, Arc<OnceLock<VersionCounts>>>>,
+    counts: Mutex<SmallMap<Counted, Arc<OnceLock<VersionCounts>>>>,
 }
 
 impl VersionWatch {

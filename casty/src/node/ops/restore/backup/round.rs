@@ -2,7 +2,7 @@
 //!
 //! All steps of an attempt must reach the same leaders. So it does not follow elections and splits, and fails instead.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{Backups, ClusterBackupError, HOLD_TIMEOUTS_MAX};
-use crate::base::{CollectTree, GroupId, NodeKey, try_join_all};
+use crate::base::{CollectTree, GroupId, NodeKey, SmallMap, try_join_all};
 use crate::node::ask::{NoAnswer, Question, ask_node, check_node, send_and_wait};
 use crate::node::cluster::meta::Topology;
 use crate::node::links::NodeLinks;
@@ -27,7 +27,7 @@ const LEADERLESS_TIMEOUTS_MAX: u32 = 30;
 pub(crate) const PART_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The groups of the cluster, by their leaders.
-type Leaders = BTreeMap<NodeKey, Vec<GroupId>>;
+type Leaders = SmallMap<NodeKey, Vec<GroupId>>;
 
 /// One attempt. Dropping it ends the part of all leaders.
 pub(crate) struct Round {

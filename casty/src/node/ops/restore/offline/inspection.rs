@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::manifest::ClusterBackup;
 use super::recovery::RecoverError;
-use crate::base::{BoxError, CollectTree, GroupId, NodeId, label};
+use crate::base::{BoxError, CollectTree, GroupId, NodeId, SmallMap, label, small_map_of};
 use crate::entity::controls::Controls;
 use crate::entity::table::{Replay, RowInfo};
 use crate::node::cluster::meta::Meta;
@@ -123,7 +123,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
         node: identity.node,
         cluster: identity.cluster,
         nodes: known.nodes,
-        entity_types: known.types.into_values().collect(),
+        entity_types: known.types.values().cloned().collect_tree(),
         groups,
         backup,
     })
@@ -139,7 +139,7 @@ pub(crate) struct Known {
     nodes: Vec<NodeId>,
     data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
-    pub(super) types: BTreeMap<u32, (String, String)>,
+    pub(super) types: SmallMap<u32, (String, String)>,
     pub(super) level: u16,
     pub(super) controls: Controls,
 }
@@ -201,7 +201,7 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
         machines: meta.topology().begun_machines().map(|(name, group)| (name.to_owned(), group)).collect(),
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
         data_groups: charter.groups,
-        types: types.collect_tree(),
+        types: small_map_of(types),
         level: meta.topology().level().number,
         controls: meta.controls().clone(),
     })

@@ -1,7 +1,7 @@
 //! Takes over the data groups of a recovered cluster, so that each bucket has exactly one group. Their logs may be from before or after
 //! any split.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 
 use super::RecoveredGroup;
-use crate::base::{BUCKETS, BoxError, CollectTree, GroupId, NodeKey, SharedSort};
+use crate::base::{BUCKETS, BoxError, CollectTree, GroupId, NodeKey, SharedSort, SmallMap, small_map_of};
 use crate::entity::table::{GroupState, SharedState, encode_split, is_split};
 use crate::node::cluster::splitting::{has_had, store_child};
 use crate::raft::{Birth, Parent, apply_splits, take_over};
@@ -27,7 +27,7 @@ pub(super) async fn take_over_all(
     // In this order, a parent comes before its children.
     let place = |group: GroupId| (group.family(), group.first());
     let found = reports.extract_if(.., |report| report.group.is_data(families));
-    let mut left: BTreeMap<_, _> = found.map(|report| (place(report.group), report)).collect_tree();
+    let mut left = small_map_of(found.map(|report| (place(report.group), report)));
     for group in placed.iter().filter(|group| group.is_data(families)) {
         left.entry(place(*group)).or_insert_with(|| RecoveredGroup::lost(*group));
     }
@@ -58,8 +58,8 @@ pub(super) async fn take_over_all(
 
 /// Takes the last group that has a table, because of all tables that still have a bucket, the last one has its newest rows. The groups
 /// that no table has created follow in their order.
-fn take_next(left: &mut BTreeMap<(GroupId, u8), RecoveredGroup>) -> Option<RecoveredGroup> {
-    let (&next, _) = left.iter().rfind(|(_, report)| report.from.is_some()).or(left.first_key_value())?;
+fn take_next(left: &mut SmallMap<(GroupId, u8), RecoveredGroup>) -> Option<RecoveredGroup> {
+    let (&next, _) = left.iter().rfind(|(_, report)| report.from.is_some()).or(left.first())?;
     left.remove(&next)
 }
 

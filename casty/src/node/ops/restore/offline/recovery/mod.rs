@@ -3,7 +3,7 @@
 mod families;
 mod pauses;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::archive::Scratch;
 use super::inspection::{Known, commands_after_snapshot, known};
 use super::manifest::ClusterBackup;
 use crate::base::{
-    CollectTree, GroupId, Level, NodeId, NodeKey, ThreadRng, debug_as_display, line, spawn_blocking_boxed,
+    CollectTree, GroupId, Level, NodeId, NodeKey, SmallMap, ThreadRng, debug_as_display, line, spawn_blocking_boxed,
 };
 use crate::codec::encode;
 use crate::entity::controls::{Controls, PAUSES_MAX};
@@ -400,7 +400,7 @@ fn gather(Recover { from, into, cluster_name, node_id, is_paused, .. }: Recover)
     for source in &sources {
         groups.extend(source.salvage.groups()?);
     }
-    let (mut recovered, mut best, mut held) = (Vec::new(), Vec::new(), BTreeMap::<NodeKey, usize>::new());
+    let (mut recovered, mut best, mut held) = (Vec::new(), Vec::new(), SmallMap::<NodeKey, usize>::new());
     for group in groups {
         let (source, report) = recovered_group(group, &sources)?;
         if let Some(source) = source {
