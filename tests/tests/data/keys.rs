@@ -9,7 +9,8 @@ use casty::monitor::JsonLines;
 use casty::prelude::*;
 use casty::state::ShowFields;
 use casty::testkit::{MemorySink, TestCluster};
-use proptest::prelude::{Just, Strategy, any, prop_oneof, proptest};
+use proptest::prelude::{Just, ProptestConfig, Strategy, any, prop_oneof, proptest};
+use proptest::test_runner::FileFailurePersistence;
 use proptest::{collection, sample};
 use rust_decimal::Decimal;
 use serde::Serialize;
@@ -25,7 +26,9 @@ fn bytes(key: &impl SortKey) -> Vec<u8> {
 }
 
 fn assert_order<K: SortKey + Ord + Debug>(keys: impl Strategy<Value = K>) {
-    proptest!(|(keys in collection::vec(keys, 8))| {
+    let regressions = FileFailurePersistence::Direct("tests/data/keys-regressions.txt");
+    let config = ProptestConfig { failure_persistence: Some(Box::new(regressions)), ..ProptestConfig::default() };
+    proptest!(config, |(keys in collection::vec(keys, 8))| {
         for one in &keys {
             let written = bytes(one);
             let mut rest = &written[..];

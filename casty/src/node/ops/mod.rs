@@ -1,4 +1,4 @@
-//! The code for operators. `ARCHITECTURE.md` has its layers, and `tests/tests/architecture/node.rs` enforces them.
+//! The code for operators. `ARCHITECTURE.md` has its layers, and `tests/quick/architecture/node.rs` enforces them.
 
 pub(crate) mod handle;
 #[cfg(feature = "export")]

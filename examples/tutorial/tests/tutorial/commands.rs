@@ -77,7 +77,7 @@ impl Shell {
     fn start(program: &str, folder: &Path) -> Self {
         let built = Path::new(env!("CARGO_BIN_EXE_tutorial_01_actor")).parent().unwrap();
         let casty = built.join("casty-test-command");
-        assert!(casty.exists(), "the command `casty` is not built; run `cargo test --workspace`");
+        assert!(casty.exists(), "the command `casty` is not built; run `cargo test-slow`");
         let installed = folder.join("bin");
         std::fs::create_dir(&installed).unwrap();
         std::os::unix::fs::symlink(casty, installed.join("casty")).unwrap();

@@ -12,7 +12,6 @@ mod page;
 #[allow(dead_code, reason = "the tests of the stores use the rest")]
 #[path = "../../../../tests/src/postgres.rs"]
 mod postgres;
-mod readme;
 mod recipes;
 #[cfg(target_os = "linux")]
 #[path = "../../../../tests/src/skips.rs"]

@@ -8,7 +8,7 @@ use super::Run;
 use crate::processes::HarnessError;
 
 /// The source of the switch program. It is part of this binary, so that the harness needs no source tree.
-const PROGRAM: &str = include_str!("../../../tools/switch.py");
+const PROGRAM: &str = include_str!("switch.py");
 
 /// Delay and loss of the frames on a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

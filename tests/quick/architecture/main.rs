@@ -14,6 +14,7 @@ mod logs;
 mod markdown;
 mod node;
 mod pages;
+mod tiers;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -180,7 +181,7 @@ fn ranks() -> BTreeMap<&'static str, usize> {
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../casty/src").canonicalize().unwrap()
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../casty/src").canonicalize().unwrap()
 }
 
 fn repository() -> PathBuf {

@@ -1,14 +1,17 @@
 //! The programs of the README print what it says, also after a restart or a kill.
 
+#[allow(dead_code, reason = "the tests of the tutorial use the rest")]
+#[path = "tutorial/page.rs"]
+mod page;
+
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use casty_launcher::Process;
 use tempfile::tempdir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::client::in_time;
 use crate::page::{blocks, docs};
 
 const ACCOUNT: &str = env!("CARGO_BIN_EXE_readme_account");
@@ -22,7 +25,8 @@ fn shown_outputs(source: &str) -> Vec<String> {
 }
 
 async fn output_of(program: &str, folder: &Path) -> String {
-    let output = in_time(Command::new(program).current_dir(folder).kill_on_drop(true).output()).await.unwrap();
+    let running = Command::new(program).current_dir(folder).kill_on_drop(true).output();
+    let output = timeout(Duration::from_secs(60), running).await.expect("the program ends").unwrap();
     assert!(output.status.success(), "{output:?}");
 
     // A kill or a busy machine can cause warnings.
@@ -34,13 +38,13 @@ async fn output_of(program: &str, folder: &Path) -> String {
 async fn the_balance_survives_a_restart() {
     let folder = tempdir().unwrap();
     let outputs = [output_of(ACCOUNT, folder.path()).await, output_of(ACCOUNT, folder.path()).await];
-    assert_eq!(shown_outputs(include_str!("../../readme/account.rs")), outputs);
+    assert_eq!(shown_outputs(include_str!("../readme/account.rs")), outputs);
 }
 
 #[tokio::test]
 async fn each_transfer_happens_once_wherever_the_program_is_killed() {
     const KILLS: u32 = 12;
-    let shown = shown_outputs(include_str!("../../readme/transfer.rs"));
+    let shown = shown_outputs(include_str!("../readme/transfer.rs"));
     let folder = tempdir().unwrap();
 
     let began = Instant::now();
