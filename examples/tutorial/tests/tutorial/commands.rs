@@ -78,12 +78,9 @@ impl Shell {
         let built = Path::new(env!("CARGO_BIN_EXE_tutorial_01_actor")).parent().unwrap();
         let casty = built.join("casty-test-command");
         assert!(casty.exists(), "the command `casty` is not built; run `cargo test-slow`");
-        let installed = folder.join("bin");
-        std::fs::create_dir(&installed).unwrap();
-        std::os::unix::fs::symlink(casty, installed.join("casty")).unwrap();
 
         let mut command = Command::new(program);
-        command.env_clear().env("PATH", format!("{}:{}", installed.display(), env::var("PATH").unwrap()));
+        command.env_clear().env("PATH", env::var("PATH").unwrap());
         command.env("BUILT", built).env("SOURCES", package()).current_dir(folder);
         // The nodes join the process group of the shell, so they are killed with it.
         let child = Process::start(command.process_group(0)).unwrap();
