@@ -70,32 +70,18 @@ fn second_tier_arguments() -> Vec<String> {
 }
 
 #[test]
-fn the_second_tier_is_optimised_and_names_each_test_program_that_the_first_leaves_out() {
+fn the_second_tier_is_optimised_and_names_each_target_that_the_first_leaves_out() {
     let mut expected = BTreeSet::from(["test", "--workspace", "--profile=ci"].map(str::to_owned));
     for target in cargo_targets() {
-        if target.kind == "test" && !target.is_in_first_tier {
-            expected.insert(format!("--test={}", target.name));
+        // `casty-test-command` has the same source as the command.
+        let is_command = target.kind == "bin" && target.name == "casty";
+        if target.has_tests() && !target.is_in_first_tier && !is_command {
+            expected.insert(format!("--{}={}", target.kind, target.name));
         }
     }
 
     let arguments = BTreeSet::from_iter(second_tier_arguments());
     assert_eq!(arguments, expected, "correct the alias `test-slow` in .cargo/config.toml");
-}
-
-#[test]
-fn each_source_with_tests_is_run_by_a_tier() {
-    let targets = cargo_targets();
-    // Two targets may have one source, as `casty` and `casty-test-command` do.
-    let mut tested = BTreeSet::new();
-    for target in &targets {
-        if target.is_in_first_tier || target.kind == "test" {
-            tested.insert(&target.source);
-        }
-    }
-
-    let left_out = targets.iter().filter(|target| target.has_tests() && !tested.contains(&target.source));
-    let left_out: Vec<_> = left_out.map(|target| &target.name).collect();
-    assert!(left_out.is_empty(), "no tier runs the tests of {left_out:?}; remove their `test = false`");
 }
 
 /// A test program that cargo finds by itself in `tests/tests` would make the first tier build all programs of that package.

@@ -1,9 +1,5 @@
 //! The programs of the README print what it says, also after a restart or a kill.
 
-#[allow(dead_code, reason = "the tests of the tutorial use the rest")]
-#[path = "tutorial/page.rs"]
-mod page;
-
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -12,16 +8,16 @@ use tempfile::tempdir;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::page::{blocks, docs};
-
+const README: &str = include_str!("../../../README.md");
 const ACCOUNT: &str = env!("CARGO_BIN_EXE_readme_account");
 const TRANSFER: &str = env!("CARGO_BIN_EXE_readme_transfer");
 
 /// Returns the output of each `cargo run` that the README shows below this program.
 fn shown_outputs(source: &str) -> Vec<String> {
-    let blocks = blocks(&docs().join("../README.md"));
-    let at = blocks.iter().position(|block| block.text == source.trim_end()).expect("the README has this program");
-    blocks[at + 1].text.split("$ cargo run -q\n").skip(1).map(|output| output.trim_end().to_owned()).collect()
+    let (_, below) = README.split_once(&format!("```rust\n{source}```")).expect("the README has this program");
+    let (_, below) = below.split_once("```console\n").unwrap();
+    let (console, _) = below.split_once("```").unwrap();
+    console.split("$ cargo run -q\n").skip(1).map(|output| output.trim_end().to_owned()).collect()
 }
 
 async fn output_of(program: &str, folder: &Path) -> String {
@@ -38,13 +34,13 @@ async fn output_of(program: &str, folder: &Path) -> String {
 async fn the_balance_survives_a_restart() {
     let folder = tempdir().unwrap();
     let outputs = [output_of(ACCOUNT, folder.path()).await, output_of(ACCOUNT, folder.path()).await];
-    assert_eq!(shown_outputs(include_str!("../readme/account.rs")), outputs);
+    assert_eq!(shown_outputs(include_str!("../account.rs")), outputs);
 }
 
 #[tokio::test]
 async fn each_transfer_happens_once_wherever_the_program_is_killed() {
     const KILLS: u32 = 12;
-    let shown = shown_outputs(include_str!("../readme/transfer.rs"));
+    let shown = shown_outputs(include_str!("../transfer.rs"));
     let folder = tempdir().unwrap();
 
     let began = Instant::now();
