@@ -29,4 +29,5 @@ mod support;
 mod test_cluster;
 mod testkit;
 mod timers;
+mod trees;
 mod watching;

@@ -1,0 +1,134 @@
+//! Takes the random steps of one run.
+
+use std::time::Duration;
+
+use casty::ShutdownReport;
+use casty::actor::DeadReason;
+use casty::prelude::*;
+use futures_util::FutureExt;
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+use tokio::runtime::Builder;
+use tokio::time::sleep;
+
+use super::branch::{Branch, BranchPlan, Nursery, Task};
+use super::journal::{History, Journal, Watcher};
+
+const STEPS: usize = 60;
+
+/// A handler that waits for this long outlasts all steps, and the limits of a shutdown.
+pub(super) const HANG: Duration = Duration::from_secs(100);
+
+/// All work of a run is over after this time, but no ask has timed out.
+const SETTLED: Duration = HANG.saturating_mul(2 * STEPS as u32);
+
+pub(super) struct FinishedRun {
+    pub(super) seed: u64,
+    pub(super) history: History,
+    pub(super) left_behind: u64,
+    /// `None` if the run has dropped its references instead of shutting down.
+    pub(super) report: Option<ShutdownReport>,
+}
+
+impl FinishedRun {
+    pub(super) fn may_be_aborted(&self, _actor: usize) -> bool {
+        self.report.is_some_and(|report| report.aborted > 0)
+    }
+}
+
+/// Returns whether a run has only drains and dropped references, and no stop, hang or failure.
+pub(super) fn is_gentle(seed: u64) -> bool {
+    seed.is_multiple_of(3)
+}
+
+pub(super) fn run(seed: u64) -> FinishedRun {
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(async {
+        let mut driver = Driver::start(seed).await;
+        for _ in 0..STEPS {
+            driver.step().await;
+        }
+        driver.finish().await
+    })
+}
+
+struct Driver {
+    seed: u64,
+    rng: StdRng,
+    system: ActorSystem,
+    nursery: Nursery,
+    roots: Vec<ActorRef<Branch>>,
+}
+
+impl Driver {
+    async fn start(seed: u64) -> Self {
+        let system = ActorSystem::new("trees");
+        let journal = Journal::default();
+        let watcher = system.spawn(Watcher(journal.clone())).shutdown_phase(1).await.unwrap();
+        let nursery = Nursery { journal, watcher };
+        Self { seed, rng: StdRng::seed_from_u64(seed), system, nursery, roots: Vec::new() }
+    }
+
+    async fn step(&mut self) {
+        let is_rough = !is_gentle(self.seed);
+        let Some(branch) = self.choose_actor() else { return self.spawn_tree().await };
+        match self.rng.random_range(0..100) {
+            0..4 => self.spawn_tree().await,
+            4..7 => drop(self.roots.pop()),
+            7..11 => branch.drain(),
+            11..15 if is_rough => branch.stop(),
+            15..30 if is_rough => self.call(branch, Task::Panic),
+            30..33 if is_rough => self.call(branch, Task::Wait(HANG)),
+            33..36 => self.call(branch, Task::DropChild),
+            36..50 => self.call(branch, Task::Wait(Duration::from_millis(20))),
+            50..70 => self.call(branch, Task::Nothing),
+            _ => {
+                drop(branch);
+                sleep(Duration::from_millis(self.rng.random_range(1..30))).await;
+            }
+        }
+    }
+
+    /// Returns a reference to one of the actors that accept messages.
+    fn choose_actor(&mut self) -> Option<ActorRef<Branch>> {
+        let history = self.nursery.journal.lock();
+        let mut open: Vec<_> = history.actors.iter().filter_map(|actor| actor.address.as_ref()?.1.upgrade()).collect();
+        if open.is_empty() {
+            return None;
+        }
+        Some(open.swap_remove(self.rng.random_range(0..open.len())))
+    }
+
+    async fn spawn_tree(&mut self) {
+        let plan = BranchPlan::random(&mut self.rng, 3, !is_gentle(self.seed));
+        self.roots.extend(self.nursery.spawn_root(&self.system, &plan).await);
+    }
+
+    /// Sends or asks. No other task runs between the choice of the actor and this call, so its mailbox accepts the message.
+    fn call(&mut self, branch: ActorRef<Branch>, task: Task) {
+        let journal = self.nursery.journal.clone();
+        let number = journal.lock().accepted;
+        journal.lock().accepted += 1;
+        if self.rng.random_bool(0.5) {
+            return branch.work(number, task).send().now_or_never().unwrap().unwrap();
+        }
+
+        journal.lock().asks += 1;
+        let mut ask = Box::pin(async move {
+            let reply = branch.work(number, task).timeout(2 * SETTLED).await;
+            journal.lock().answers.push(matches!(reply, Ok(()) | Err(AskError::Handler(_))));
+        });
+        assert!((&mut ask).now_or_never().is_none());
+        tokio::spawn(ask);
+    }
+
+    async fn finish(mut self) -> FinishedRun {
+        let report = if self.rng.random_bool(0.5) { Some(self.system.shutdown().await) } else { None };
+        self.roots.clear();
+        sleep(SETTLED).await;
+
+        let history = std::mem::take(&mut *self.nursery.journal.lock());
+        let left_behind = self.system.dead_letters().count(DeadReason::LeftBehind);
+        FinishedRun { seed: self.seed, history, left_behind, report }
+    }
+}

@@ -1,0 +1,91 @@
+//! Records what the actors of one run do.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use casty::prelude::*;
+use casty::{ActorId, WeakActorRef};
+
+use super::branch::{Branch, BranchPlan};
+
+/// The history of a run, which its actors share.
+#[derive(Clone, Default)]
+pub(super) struct Journal(Arc<Mutex<History>>);
+
+impl Journal {
+    pub(super) fn lock(&self) -> MutexGuard<'_, History> {
+        self.0.lock().unwrap()
+    }
+}
+
+/// Actors and instances are known by their positions in these lists.
+#[derive(Default)]
+pub(super) struct History {
+    pub(super) actors: Vec<ActorRecord>,
+    pub(super) instances: Vec<InstanceRecord>,
+    /// The number of messages that mailboxes have accepted.
+    pub(super) accepted: u64,
+    /// The numbers of the messages whose handlers have started.
+    pub(super) handled: Vec<u64>,
+    pub(super) asks: usize,
+    /// For each ask that has ended, whether it got a reply.
+    pub(super) answers: Vec<bool>,
+    steps: u64,
+}
+
+impl History {
+    /// Returns a number that orders the events of one instant.
+    pub(super) fn next_step(&mut self) -> u64 {
+        self.steps += 1;
+        self.steps
+    }
+
+    pub(super) fn instances_of(&self, actor: usize) -> impl Iterator<Item = &InstanceRecord> {
+        self.instances.iter().filter(move |instance| instance.actor == actor)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct ActorRecord {
+    pub(super) plan: Arc<BranchPlan>,
+    /// The instance that has spawned the actor.
+    pub(super) parent: Option<usize>,
+    /// Set once the spawn has finished.
+    pub(super) address: Option<(ActorId, WeakActorRef<Branch>)>,
+    /// The reasons that its watcher has heard.
+    pub(super) ends: Vec<StopReason>,
+}
+
+impl ActorRecord {
+    pub(super) fn new(plan: Arc<BranchPlan>, parent: Option<usize>) -> Self {
+        Self { plan, parent, address: None, ends: Vec::new() }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct InstanceRecord {
+    pub(super) actor: usize,
+    pub(super) has_started: bool,
+    /// The step of each call of `on_stop`.
+    pub(super) stops: Vec<u64>,
+    /// The step of its destructor.
+    pub(super) dropped: Option<u64>,
+}
+
+/// Watches all other actors.
+pub(super) struct Watcher(pub(super) Journal);
+
+#[actor(local)]
+impl Watcher {
+    #[message]
+    fn watch(&mut self, branch: ActorRef<Branch>, ctx: &mut Ctx<Self>) {
+        ctx.watch(&branch).unwrap();
+    }
+
+    fn on_terminated(&mut self, terminated: Terminated) {
+        for actor in &mut self.0.lock().actors {
+            if actor.address.as_ref().is_some_and(|(id, _)| *id == terminated.who) {
+                actor.ends.push(terminated.reason.clone());
+            }
+        }
+    }
+}

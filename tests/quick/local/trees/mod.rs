@@ -1,0 +1,81 @@
+//! Drives random trees of actors on a paused clock, and checks what must hold whatever happens to them.
+
+mod branch;
+mod driver;
+mod journal;
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use self::driver::{FinishedRun, run};
+
+const SEEDS: u64 = 150;
+
+/// Returns the runs, which all tests share.
+fn runs() -> impl Iterator<Item = &'static FinishedRun> {
+    static RUNS: LazyLock<Vec<FinishedRun>> = LazyLock::new(|| {
+        let seeds = if std::env::var_os("CASTY_THOROUGH").is_some() { 30 * SEEDS } else { SEEDS };
+        (0..seeds).map(run).collect()
+    });
+    RUNS.iter()
+}
+
+#[test]
+fn each_accepted_message_is_handled_once_or_becomes_a_dead_letter() {
+    let mut dead_letters: u64 = 0;
+    for FinishedRun { seed, history, left_behind, .. } in runs() {
+        let handled = BTreeSet::from_iter(&history.handled);
+        assert_eq!(handled.len(), history.handled.len(), "seed {seed}");
+        assert_eq!(handled.len() as u64 + left_behind, history.accepted, "seed {seed}");
+        dead_letters += left_behind;
+    }
+    assert!(dead_letters > 0);
+}
+
+#[test]
+fn each_ask_ends() {
+    for FinishedRun { seed, history, .. } in runs() {
+        assert_eq!(history.answers.len(), history.asks, "seed {seed}");
+    }
+}
+
+#[test]
+fn on_stop_runs_once_for_each_started_instance_unless_it_is_aborted() {
+    let mut restarts = 0;
+    for run in runs() {
+        for instance in &run.history.instances {
+            let expected = usize::from(instance.has_started);
+            let may_be_skipped = run.may_be_aborted(instance.actor) && instance.stops.is_empty();
+            assert!(instance.stops.len() == expected || may_be_skipped, "seed {}: {instance:?}", run.seed);
+        }
+        restarts += run.history.instances.len() - run.history.actors.len();
+    }
+    assert!(restarts > 0);
+}
+
+#[test]
+fn children_end_before_their_parent() {
+    let mut checked = 0;
+    for FinishedRun { seed, history, .. } in runs() {
+        for child in &history.instances {
+            let Some(parent) = history.actors[child.actor].parent else { continue };
+            let Some(parent_stop) = history.instances[parent].stops.first() else { continue };
+            assert!(child.dropped.is_some_and(|dropped| dropped < *parent_stop), "seed {seed}: {child:?}");
+            checked += 1;
+        }
+    }
+    assert!(checked > 0);
+}
+
+/// Half of the runs only drop their references, so this also shows that no actor survives without one.
+#[test]
+fn each_actor_ends_and_its_watcher_hears_of_it_once() {
+    for FinishedRun { seed, history, .. } in runs() {
+        for actor in &history.actors {
+            assert_eq!(actor.ends.len(), 1, "seed {seed}: {actor:?}");
+        }
+        for instance in &history.instances {
+            assert!(instance.dropped.is_some(), "seed {seed}: {instance:?}");
+        }
+    }
+}
