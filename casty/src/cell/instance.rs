@@ -168,7 +168,7 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     }
 
     fn may_have_next(&self) -> bool {
-        !self.batch.is_empty() || self.ctx.may_have_timers()
+        !self.batch.is_empty() || self.ctx.has_extras()
     }
 
     fn next_guarded(&mut self) -> Option<Guarded> {

@@ -207,7 +207,8 @@ impl<A: Actor> Ctx<A> {
         }
     }
 
-    pub(crate) fn may_have_timers(&self) -> bool {
+    /// Returns whether the instance may have children, timers, futures or watches.
+    pub(crate) fn has_extras(&self) -> bool {
         self.extras.is_some()
     }
 

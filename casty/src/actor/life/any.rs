@@ -22,9 +22,7 @@ pub(super) trait AnyRunner: Send {
     fn children(&self) -> Option<Arc<Family>>;
     /// [`End::set_reason`](super::End::set_reason).
     fn set_reason(&mut self, reason: StopReason);
-    /// [`End::has_drained`](super::End::has_drained).
-    fn has_drained(&self) -> bool;
-    /// [`End::drop_remaining`](super::End::drop_remaining).
+    /// [`End::drop_remaining`](super::End::drop_remaining), including the stashed messages.
     fn drop_remaining(&mut self);
 
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
@@ -69,11 +67,8 @@ impl<A: Actor> AnyRunner for Runner<A> {
         self.end.set_reason(reason);
     }
 
-    fn has_drained(&self) -> bool {
-        self.end.has_drained()
-    }
-
     fn drop_remaining(&mut self) {
+        self.ctx.unstash_into(&mut self.end.batch);
         self.end.drop_remaining();
     }
 

@@ -41,11 +41,6 @@ impl<A: Actor> End<A> {
         }
     }
 
-    /// Returns whether the actor has handled all queued messages and stops normally.
-    pub(super) fn has_drained(&self) -> bool {
-        self.normal && !self.cell.mailbox.is_stopping()
-    }
-
     /// Adds the handled messages to the metrics.
     #[inline]
     pub(super) fn count_handled(&mut self) {

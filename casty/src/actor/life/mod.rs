@@ -2,7 +2,9 @@
 
 mod any;
 mod end;
+mod phase;
 mod recover;
+mod signals;
 #[cfg(feature = "testkit")]
 mod stand_in;
 mod time_slice;
@@ -17,6 +19,7 @@ use std::task::{Context, Poll};
 use self::any::AnyRunner;
 use self::end::End;
 pub(super) use self::end::abort;
+use self::phase::{LifeEvent, LifePhase};
 #[cfg(feature = "testkit")]
 pub(super) use self::stand_in::stand_in;
 use futures_util::FutureExt;
@@ -30,7 +33,7 @@ use super::blocking::Blocking;
 use super::cell::Cell;
 use super::cycles::Entered;
 use super::mailbox::Received;
-use super::supervision::{Factory, Halt};
+use super::supervision::Factory;
 use super::watch::StopReason;
 use super::{Actor, Ctx, Failure};
 use crate::base::BoxError;
@@ -53,26 +56,21 @@ pub(super) fn run<A: Actor>(
         }
         loop {
             // A panic ends `handle_messages`, but the messages that are still to be handled stay in place.
-            let interrupt = match AsActor::new(runner.end.cell.waiting_key(), handle_messages(&mut runner)).await {
-                Ok(interrupt) => interrupt,
-                Err(panic) => Interrupt::Failed(Failure::from_panic(panic)),
+            let event = match AsActor::new(runner.end.cell.waiting_key(), handle_messages(&mut runner)).await {
+                Ok(event) => event,
+                Err(panic) => LifeEvent::Failed(Failure::from_panic(panic)),
             };
             runner.end.count_handled();
-            match interrupt {
-                Interrupt::Stop(reason) => {
-                    runner.end.set_reason(reason);
-                    break;
-                }
-                interrupt => {
-                    if !Box::pin(recover::recover(&mut runner, interrupt)).await {
-                        break;
-                    }
-                }
+
+            // The table would lead to the same end, but its steps allocate.
+            let stops_normally = matches!(event, LifeEvent::MailboxClosed | LifeEvent::MustStop(StopReason::Stopped));
+            if stops_normally && runner.has_nothing_to_finish() {
+                runner.end.set_reason(StopReason::Stopped);
+                return;
             }
-        }
-        runner.ctx.unstash_into(&mut runner.end.batch);
-        if A::HAS_STOP || runner.ctx.family().is_some() {
-            Box::pin(recover::finish(&mut runner)).await;
+            if !Box::pin(recover::advance(&mut runner, LifePhase::Running, event)).await {
+                return;
+            }
         }
     }
 }
@@ -86,14 +84,11 @@ struct Runner<A: Actor> {
     end: End<A>,
 }
 
-/// Why an actor has stopped handling messages for now.
-enum Interrupt {
-    /// The actor has to stop.
-    Stop(StopReason),
-    /// The actor failed.
-    Failed(Failure),
-    /// The actor restarts together with its siblings.
-    Halt(Halt),
+impl<A: Actor> Runner<A> {
+    /// Returns whether dropping the runner is all that the end of the actor requires.
+    fn has_nothing_to_finish(&self) -> bool {
+        !A::HAS_STOP && !self.ctx.has_extras()
+    }
 }
 
 /// Runs the first `on_start`. Returns whether the actor continues.
@@ -105,10 +100,7 @@ fn start_first<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = bool> +
         let started = AsActor::new(key, actor.started(&mut runner.ctx)).await;
         match started_or_failed(started) {
             Ok(()) => true,
-            Err(failure) => {
-                recover::first_start_failed(runner, failure).await;
-                false
-            }
+            Err(failure) => recover::advance(runner, LifePhase::Starting, LifeEvent::StartFailed(failure)).await,
         }
     }
 }
@@ -123,17 +115,17 @@ fn started_or_failed(started: Result<Result<(), BoxError>, Box<dyn Any + Send>>)
 
 /// Handles messages until something interrupts the actor.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
-fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = Interrupt> + Send {
+fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = LifeEvent> + Send {
     // Only `runner` is kept from one message to the next. Any other local variable here would take memory in every idle actor.
     // So rare work is boxed, and a message is moved into its future as a whole.
     async move {
         loop {
             if runner.end.cell.mailbox.is_interrupted() {
                 if runner.end.cell.mailbox.is_stopping() {
-                    return Interrupt::Stop(StopReason::Stopped);
+                    return LifeEvent::MustStop(StopReason::Stopped);
                 }
-                if let Some(interrupt) = Box::pin(recover::handle_signals(runner)).await {
-                    return interrupt;
+                if let Some(event) = Box::pin(signals::handle_signals(runner)).await {
+                    return event;
                 }
             }
             if time_slice::must_yield(runner.end.handled) {
@@ -143,12 +135,13 @@ fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = Int
             let Some(msg) = runner.ctx.next(&mut runner.end.batch) else {
                 match poll_fn(|cx| poll_wait(runner, cx)).await {
                     Received::Batch | Received::Signal => continue,
-                    Received::Closed | Received::Stop => return Interrupt::Stop(StopReason::Stopped),
+                    Received::Closed => return LifeEvent::MailboxClosed,
+                    Received::Stop => return LifeEvent::MustStop(StopReason::Stopped),
                 }
             };
             runner.end.handled += 1;
             let Runner { actor: Some(actor), ctx, end, .. } = &mut *runner else {
-                return Interrupt::Stop(StopReason::Aborted);
+                return LifeEvent::MustStop(StopReason::Aborted);
             };
             if is_observed(&end.cell.kind) {
                 handle_observed(&end.cell, actor, msg, ctx).await;

@@ -1,212 +1,210 @@
-//! Recovery from a failure: `on_error` decides whether the actor continues, restarts, or stops.
+//! Performs the actions of the table in `phase.rs`: restarts an actor after a failure, or ends it.
 //!
 //! All of this is rare, so the code uses the actor as an [`AnyRunner`]. It is compiled once, and not for each actor type.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::{AnyRunner, Interrupt};
+use super::AnyRunner;
+use super::phase::{self, LifeAction, LifeEvent, LifePhase};
 use crate::actor::cell::AnyCell;
-use crate::actor::supervision::{Family, Halt};
+use crate::actor::supervision::Halt;
 use crate::actor::watch::{Signal, StopReason};
 use crate::actor::{Directive, Failure, Strategy};
 use crate::base::{label, line};
 
-/// Handles what interrupted the actor. Returns `false` if the actor stops. The reason is then set.
-pub(super) fn recover(runner: &mut dyn AnyRunner, interrupt: Interrupt) -> BoxFuture<'_, bool> {
-    async move {
-        let stops = match interrupt {
-            Interrupt::Stop(reason) => Some(reason),
-            Interrupt::Halt(halt) => match restart_with_siblings(runner, halt).await {
-                RestartResult::Running => None,
-                RestartResult::Stop(reason) => Some(reason),
-                RestartResult::Failed(failure) => restart(runner, failure).await,
-            },
-            Interrupt::Failed(failure) => match directive(runner, &failure) {
-                Directive::Resume => None,
-                Directive::Restart => restart(runner, failure).await,
-                Directive::Stop => Some(StopReason::Failed(failure)),
-                Directive::Escalate => {
-                    escalate(runner.cell(), &failure);
-                    Some(StopReason::Failed(failure))
-                }
-            },
-        };
-        match stops {
-            None => true,
-            Some(reason) => {
-                runner.set_reason(reason);
-                false
-            }
-        }
-    }
-    .boxed()
-}
-
-/// Runs the last steps of an actor: drops the remaining messages, stops the children, and runs `on_stop`. If the actor has
-/// drained, its children drain too.
-pub(super) fn finish(runner: &mut dyn AnyRunner) -> BoxFuture<'_, ()> {
-    async move {
-        if !runner.has_drained() {
-            runner.drop_remaining();
-        }
-        end_children(runner.cell(), runner.children()).await;
-        runner.drop_remaining();
-        stop_instance(runner).await;
-        // An actor without children can spawn its first child in `on_stop`.
-        end_children(runner.cell(), runner.children()).await;
-    }
-    .boxed()
-}
-
-/// Stops an actor whose first `on_start` failed, and the children that it has spawned so far.
-pub(super) fn first_start_failed(runner: &mut dyn AnyRunner, failure: Failure) -> BoxFuture<'_, ()> {
-    async move {
-        let actor = runner.cell().address();
-        tracing::error!(
-            target: "casty::actor::life::recover",
-            actor = %label(&actor),
-            failure = %line(&failure),
-            "on_start failed; the actor stops without having handled a message"
-        );
-        runner.cell().sideband().start_failed(&failure);
-        runner.cell().replace_worker();
-        runner.set_reason(StopReason::StartFailed(failure));
-        runner.drop_remaining();
-        end_children(runner.cell(), runner.children()).await;
-    }
-    .boxed()
-}
-
-/// Handles the waiting signals. If this panics, the remaining signals stay in the queue.
-pub(super) fn handle_signals(runner: &mut dyn AnyRunner) -> BoxFuture<'_, Option<Interrupt>> {
+/// Follows the table from an event on. Returns `true` when the actor handles messages again, and `false` when it has ended.
+pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut event: LifeEvent) -> BoxFuture<'_, bool> {
     async move {
         loop {
-            if runner.cell().mailbox().is_stopping() {
-                return Some(Interrupt::Stop(StopReason::Stopped));
-            }
-            let Some(signal) = runner.cell().sideband().pop() else {
-                // Signals that arrive from now on set the flag again.
-                runner.cell().mailbox().take_signal();
-                if !runner.cell().sideband().has_signal() {
-                    return None;
-                }
-                continue;
+            let (next_phase, action) = phase::next(phase, event);
+            phase = next_phase;
+            event = match action {
+                LifeAction::HandleMessages => return true,
+                LifeAction::CallOnError(failure) => call_on_error(runner, failure),
+                LifeAction::PlanRestart(failure) => plan_restart(runner, failure),
+                LifeAction::PrepareRestart(delay) => prepare_restart(runner, delay).await,
+                LifeAction::RequestGroupRestart(delay) => request_group_restart(runner.cell(), delay).await,
+                LifeAction::JoinGroupRestart(halt) => join_group_restart(runner, halt).await,
+                LifeAction::StartInstance(halt) => start_instance(runner, halt).await,
+                LifeAction::GiveUpStart(failure) => give_up_start(runner, failure).await,
+                LifeAction::Escalate(failure) => escalate(runner.cell(), failure),
+                LifeAction::Drain => drain(runner).await,
+                LifeAction::Stop(reason) => stop(runner, reason).await,
+                LifeAction::EndTask => return false,
             };
-            match signal {
-                Signal::Terminated(terminated) => runner.terminated(terminated).await,
-                Signal::LinkEnded(terminated) => {
-                    if runner.remove_link(&terminated.who) && !terminated.reason.is_normal() {
-                        return Some(Interrupt::Stop(StopReason::Linked { with: terminated.who }));
-                    }
-                }
-                Signal::Failed(failure, instance) => {
-                    if runner.is_current(instance) {
-                        return Some(Interrupt::Failed(failure));
-                    }
-                }
-                Signal::Halt(halt) => return Some(Interrupt::Halt(halt)),
-                // This fails if the program no longer waits.
-                Signal::Started { notify, _wait } => _ = notify.send(()),
-                #[cfg(feature = "testkit")]
-                Signal::Look(look) => runner.look(look),
-                #[cfg(feature = "testkit")]
-                Signal::WhenIdle(notify) => runner.when_idle(notify),
-            }
         }
     }
     .boxed()
 }
 
-/// The result of an attempt to restart an actor.
-enum RestartResult {
-    Running,
-    Stop(StopReason),
-    Failed(Failure),
+fn call_on_error(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
+    runner.cell().kind.meters.failures.increment(1);
+    let directive = runner.failed(&failure).unwrap_or_else(|panic| {
+        log_panic(runner.cell(), "on_error", &panic);
+        Directive::Stop
+    });
+
+    let what = if failure.child.is_some() { "a child failed" } else { "a handler or a future panicked" };
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&runner.cell().address()),
+        failure = %line(&failure),
+        ?directive,
+        "{what}"
+    );
+    LifeEvent::Decided(directive, failure)
 }
 
-/// Restarts the actor, unless it has reached its limit. Returns the reason if the actor stops instead.
-async fn restart(runner: &mut dyn AnyRunner, mut failure: Failure) -> Option<StopReason> {
-    loop {
-        let Some(attempts) = runner.attempts() else {
-            let actor = runner.cell().address();
-            tracing::error!(
-                target: "casty::actor::life::recover",
-                actor = %label(&actor),
-                "the actor stops: it was spawned by value, so it cannot restart; use `spawn_with`"
-            );
-            return Some(StopReason::Failed(failure));
-        };
-        let (delay, allowed) = (attempts.next(Instant::now()), attempts.restarts());
-        let Some(delay) = delay else {
-            let actor = runner.cell().address();
-            tracing::error!(
-                target: "casty::actor::life::recover",
-                actor = %label(&actor),
-                failure = %line(&failure),
-                %allowed,
-                "the actor stops: it reached its limit of restarts"
-            );
-            escalate(runner.cell(), &failure);
-            runner.cell().replace_worker();
-            return Some(StopReason::Failed(failure));
-        };
-        let next = match runner.cell().family().cloned().filter(|family| family.strategy() != Strategy::OneForOne) {
-            None => {
-                end_instance(runner).await;
-                let stopped = unless_stopped(runner.cell(), sleep(delay)).await.is_none();
-                if stopped { RestartResult::Stop(StopReason::Stopped) } else { start_instance(runner).await }
-            }
-            Some(family) => {
-                family.restart_group(runner.cell().number, delay);
-                let waiting = family.child_awaits_restart(runner.cell());
-                let halt = next_halt(runner.cell()).await;
-                drop(waiting);
-                match halt {
-                    Some(halt) => restart_with_siblings(runner, halt).await,
-                    None => RestartResult::Stop(StopReason::Stopped),
-                }
-            }
-        };
-        match next {
-            RestartResult::Running => return None,
-            RestartResult::Stop(reason) => return Some(reason),
-            RestartResult::Failed(again) => failure = again,
-        }
-    }
-}
-
-/// Ends this instance, and creates the next one when its siblings have stopped too.
-async fn restart_with_siblings(runner: &mut dyn AnyRunner, mut halt: Halt) -> RestartResult {
-    let family = runner.cell().family().cloned();
-    if let Some(family) = &family {
-        family.next_epoch(runner.cell().number);
-    }
-    end_instance(runner).await;
-    drop(halt.halted.take());
-    if runner.attempts().is_none() {
-        let actor = runner.cell().address();
+fn plan_restart(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
+    let Some(attempts) = runner.attempts() else {
         tracing::error!(
             target: "casty::actor::life::recover",
-            actor = %label(&actor),
+            actor = %label(&runner.cell().address()),
+            "the actor stops: it was spawned by value, so it cannot restart; use `spawn_with`"
+        );
+        return LifeEvent::MustStop(StopReason::Failed(failure));
+    };
+
+    let allowed = attempts.restarts();
+    let Some(delay) = attempts.next(Instant::now()) else {
+        tracing::error!(
+            target: "casty::actor::life::recover",
+            actor = %label(&runner.cell().address()),
+            failure = %line(&failure),
+            %allowed,
+            "the actor stops: it reached its limit of restarts"
+        );
+        runner.cell().replace_worker();
+        return LifeEvent::RestartLimitReached(failure);
+    };
+
+    let restarts_alone = runner.cell().family().is_none_or(|family| family.strategy() == Strategy::OneForOne);
+    if restarts_alone { LifeEvent::RestartAllowed(delay) } else { LifeEvent::GroupRestartAllowed(delay) }
+}
+
+async fn prepare_restart(runner: &mut dyn AnyRunner, delay: Duration) -> LifeEvent {
+    end_instance(runner).await;
+    match unless_stopped(runner.cell(), sleep(delay)).await {
+        Some(()) => LifeEvent::MayStart(None),
+        None => LifeEvent::MustStop(StopReason::Stopped),
+    }
+}
+
+async fn request_group_restart(cell: &dyn AnyCell, delay: Duration) -> LifeEvent {
+    let Some(family) = cell.family() else { unreachable!("only a child restarts with siblings") };
+    family.restart_group(cell.number, delay);
+    let _waiting = family.child_awaits_restart(cell);
+    match next_halt(cell).await {
+        Some(halt) => LifeEvent::Halted(halt),
+        None => LifeEvent::MustStop(StopReason::Stopped),
+    }
+}
+
+async fn join_group_restart(runner: &mut dyn AnyRunner, mut halt: Halt) -> LifeEvent {
+    let Some(family) = runner.cell().family().cloned() else { unreachable!("only a child restarts with siblings") };
+    family.next_epoch(runner.cell().number);
+    end_instance(runner).await;
+    drop(halt.halted.take());
+
+    if runner.attempts().is_none() {
+        tracing::error!(
+            target: "casty::actor::life::recover",
+            actor = %label(&runner.cell().address()),
             "the actor stops while its siblings restart: it was spawned by value, so it cannot restart; use `spawn_with`"
         );
-        return RestartResult::Stop(StopReason::Stopped);
+        return LifeEvent::MustStop(StopReason::Stopped);
     }
-    let waiting = family.as_ref().map(|family| family.child_awaits_restart(runner.cell()));
-    // An error means that the sender was dropped, so the restart need not wait any longer.
-    if unless_stopped(runner.cell(), &mut halt.go).await.is_none() {
-        return RestartResult::Stop(StopReason::Stopped);
+
+    let _waiting = family.child_awaits_restart(runner.cell());
+    match unless_stopped(runner.cell(), &mut halt.go).await {
+        // An error means that the sender was dropped, so the restart need not wait any longer.
+        Some(_) => LifeEvent::MayStart(Some(halt)),
+        None => LifeEvent::MustStop(StopReason::Stopped),
     }
-    drop(waiting);
-    let _awaited = family.as_ref().map(|family| family.restart_awaits(runner.cell()));
-    start_instance(runner).await
+}
+
+/// Creates an instance, and runs its `on_start`. A group restart continues when `halt` is dropped.
+async fn start_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> LifeEvent {
+    let _awaited = match (&halt, runner.cell().family()) {
+        (Some(_), Some(family)) => family.restart_awaits(runner.cell()),
+        _ => None,
+    };
+
+    match runner.make() {
+        Some(Ok(())) => {}
+        Some(Err(failure)) => return restart_failed(runner.cell(), "the closure of `spawn_with` panicked", failure),
+        None => return LifeEvent::MustStop(StopReason::Stopped),
+    }
+    let started = runner.started().await;
+    if let Err(failure) = started {
+        // The instance has not started, so its `on_stop` does not run.
+        drop_instance(runner);
+        end_instance(runner).await;
+        return restart_failed(runner.cell(), "on_start failed", failure);
+    }
+
+    runner.cell().kind.meters.restarts.increment(1);
+    tracing::info!(target: "casty::actor::life::recover", actor = %label(&runner.cell().address()), "restarted");
+    LifeEvent::Started
+}
+
+fn restart_failed(cell: &dyn AnyCell, what: &str, failure: Failure) -> LifeEvent {
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&cell.address()),
+        failure = %line(&failure),
+        "{what} while the actor restarted"
+    );
+    LifeEvent::StartFailed(failure)
+}
+
+async fn give_up_start(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
+    tracing::error!(
+        target: "casty::actor::life::recover",
+        actor = %label(&runner.cell().address()),
+        failure = %line(&failure),
+        "on_start failed; the actor stops without having handled a message"
+    );
+    runner.cell().sideband().start_failed(&failure);
+    runner.cell().replace_worker();
+
+    runner.set_reason(StopReason::StartFailed(failure));
+    runner.drop_remaining();
+    stop_children(runner).await;
+    LifeEvent::Stopped
+}
+
+/// Reports the failure to the parent, whose `on_error` then decides what happens to the parent.
+fn escalate(cell: &dyn AnyCell, failure: Failure) -> LifeEvent {
+    if let Some(family) = cell.family() {
+        // Returns `false` if the parent is stopping.
+        let _ = family.escalate(failure.clone().of_child(cell.address()));
+    }
+    LifeEvent::MustStop(StopReason::Failed(failure))
+}
+
+async fn drain(runner: &mut dyn AnyRunner) -> LifeEvent {
+    runner.set_reason(StopReason::Stopped);
+    let Some(family) = runner.children() else { return LifeEvent::Drained };
+    let _waiting = family.awaited_by(runner.cell());
+    match unless_stopped(runner.cell(), family.drain()).await {
+        Some(()) => LifeEvent::Drained,
+        None => LifeEvent::MustStop(StopReason::Stopped),
+    }
+}
+
+async fn stop(runner: &mut dyn AnyRunner, reason: StopReason) -> LifeEvent {
+    runner.set_reason(reason);
+    runner.drop_remaining();
+    stop_instance(runner).await;
+    LifeEvent::Stopped
 }
 
 /// Waits for the signal to halt. Other signals that arrive in the meantime are kept for the next instance, which ignores
@@ -238,54 +236,26 @@ async fn next_halt(cell: &dyn AnyCell) -> Option<Halt> {
     Some(halt)
 }
 
-/// Ends an instance: first its children, then the instance itself.
+/// Stops an instance, and makes room for the next one.
 async fn end_instance(runner: &mut dyn AnyRunner) {
-    stop_children(runner.cell(), runner.children()).await;
     stop_instance(runner).await;
-    // An actor without children can spawn its first child in `on_stop`.
-    stop_children(runner.cell(), runner.children()).await;
     if let Err(failure) = runner.renew() {
         log_panic(runner.cell(), "a destructor", &failure);
     }
 }
 
-/// Creates an instance, and runs its `on_start`.
-async fn start_instance(runner: &mut dyn AnyRunner) -> RestartResult {
-    match runner.make() {
-        Some(Ok(())) => {}
-        Some(Err(failure)) => return restart_failed(runner.cell(), "the closure of `spawn_with` panicked", failure),
-        None => return RestartResult::Stop(StopReason::Stopped),
-    }
-    let started = runner.started().await;
-    if let Err(failure) = started {
-        // The instance has not started, so its `on_stop` does not run.
-        drop_instance(runner);
-        end_instance(runner).await;
-        return restart_failed(runner.cell(), "on_start failed", failure);
-    }
-    runner.cell().kind.meters.restarts.increment(1);
-    tracing::info!(target: "casty::actor::life::recover", actor = %label(&runner.cell().address()), "restarted");
-    RestartResult::Running
-}
-
-fn restart_failed(cell: &dyn AnyCell, what: &str, failure: Failure) -> RestartResult {
-    let actor = cell.address();
-    tracing::error!(
-        target: "casty::actor::life::recover",
-        actor = %label(&actor),
-        failure = %line(&failure),
-        "{what} while the actor restarted"
-    );
-    RestartResult::Failed(failure)
-}
-
-/// Runs `on_stop`, and drops the instance.
+/// Stops the children, runs `on_stop`, and drops the instance.
 async fn stop_instance(runner: &mut dyn AnyRunner) {
+    stop_children(runner).await;
+
     let stopped = runner.stopped().await;
     if let Err(failure) = stopped {
         log_panic(runner.cell(), "on_stop", &failure);
     }
     drop_instance(runner);
+
+    // An actor without children can spawn its first child in `on_stop`.
+    stop_children(runner).await;
 }
 
 fn drop_instance(runner: &mut dyn AnyRunner) {
@@ -294,46 +264,11 @@ fn drop_instance(runner: &mut dyn AnyRunner) {
     }
 }
 
-/// Stops the children and waits for them. If the actor itself was drained, its children drain too.
-async fn end_children(cell: &dyn AnyCell, family: Option<Arc<Family>>) {
-    let Some(family) = family else { return };
-    let _waiting = family.awaited_by(cell);
-    if cell.mailbox().is_stopping() || unless_stopped(cell, family.drain()).await.is_none() {
-        family.stop().await;
-    }
-}
-
 /// Stops the children and waits for them.
-async fn stop_children(cell: &dyn AnyCell, family: Option<Arc<Family>>) {
-    let Some(family) = family else { return };
-    let _waiting = family.awaited_by(cell);
+async fn stop_children(runner: &mut dyn AnyRunner) {
+    let Some(family) = runner.children() else { return };
+    let _waiting = family.awaited_by(runner.cell());
     family.stop().await;
-}
-
-/// Runs `on_error`.
-fn directive(runner: &mut dyn AnyRunner, failure: &Failure) -> Directive {
-    runner.cell().kind.meters.failures.increment(1);
-    let what = if failure.child.is_some() { "a child failed" } else { "a handler or a future panicked" };
-    let directive = runner.failed(failure).unwrap_or_else(|panic| {
-        log_panic(runner.cell(), "on_error", &panic);
-        Directive::Stop
-    });
-    tracing::error!(
-        target: "casty::actor::life::recover",
-        actor = %label(&runner.cell().address()),
-        failure = %line(&failure),
-        ?directive,
-        "{what}"
-    );
-    directive
-}
-
-/// Reports the failure to the parent, whose `on_error` then decides what happens to the parent.
-fn escalate(cell: &dyn AnyCell, failure: &Failure) {
-    if let Some(family) = cell.family() {
-        // Returns `false` if the parent is stopping.
-        let _ = family.escalate(failure.clone().of_child(cell.address()));
-    }
 }
 
 /// Waits for the future. Returns `None` if the actor has to stop first.

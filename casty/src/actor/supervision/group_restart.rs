@@ -17,6 +17,7 @@ use crate::base::spawn_boxed;
 ///
 /// The channel ends that this struct holds are dropped with it. So the group restart never waits for an actor that has
 /// stopped.
+#[derive(Debug)]
 pub(in crate::actor) struct Halt {
     /// Dropped when the instance has ended.
     pub(in crate::actor) halted: Option<oneshot::Sender<()>>,
