@@ -6,7 +6,6 @@ pub use casty_macros::{actor, persistent};
 pub use inventory;
 pub use serde;
 
-pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::arguments::{Arguments, NotArguments};
 pub use crate::actor::generated::checks::*;
 pub use crate::actor::generated::probes::{NotResult, NotWire, UndoProbe, WireProbe};
@@ -21,6 +20,7 @@ pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,
     message_of,
 };
+pub use crate::actor::remote::format_check::FormatCheck;
 pub use crate::actor::remote::{Addressed, MadeOf, NotSpawned, RemoteType, SpawnProbe};
 pub use crate::actor::reply::{Deferred, DeferredProbe, IntoOutcome, NotDeferred, Port, Returned};
 pub use crate::actor::show_message;

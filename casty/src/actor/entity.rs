@@ -1,6 +1,6 @@
 //! The released path of the items that run an actor as an entity.
 
-pub use super::measured::HandlerTime;
+pub use super::system::measured::HandlerTime;
 #[doc(hidden)]
 pub use crate::cell::CellSpec as Birth;
 pub use crate::cell::{CellSpec, Effect, EntityCell, EntityType, Fields, HandlerOutcome, Journal, Keep};

@@ -26,7 +26,7 @@ use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Unde
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::{self, Held};
-use crate::actor::stop_queue::STOP_MAX;
+use crate::actor::system::stop_queue::STOP_MAX;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Env, Failure, Measured};
 use crate::base::{
     BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, Work, deadline, label, line, may_log,

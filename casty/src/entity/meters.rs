@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use super::controls::Work;
 use super::ranking::Ranking;
 use crate::actor::HandlerTime;
-use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
+use crate::actor::system::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{EntityId, LogThrottle, SharedSort, StableMap, Tally, label, line};
 use crate::cell::HandlerOutcome;

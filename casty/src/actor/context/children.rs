@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::{Ctx, Home};
-use crate::actor::cell::AnyCell;
-use crate::actor::spawn::Parent;
+use crate::actor::life::cell::AnyCell;
+use crate::actor::life::spawn::Parent;
 use crate::actor::{Actor, Spawn, Strategy};
 
 impl<A: Actor> Ctx<A> {

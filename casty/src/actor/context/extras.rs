@@ -11,12 +11,12 @@ use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::reminders::Reminder;
+use super::stash::Stash;
+use super::timers::Timers;
 use crate::actor::Actor;
-use crate::actor::cell::{AnyCell, Cell, CellKey};
-use crate::actor::stash::Stash;
-use crate::actor::supervision::Family;
-use crate::actor::timers::Timers;
-use crate::actor::watch::{ActorId, Interest};
+use crate::actor::life::cell::{AnyCell, Cell, CellKey};
+use crate::actor::life::supervision::Family;
+use crate::actor::life::watch::{ActorId, Interest};
 use crate::base::StableMap;
 use crate::ledger::{Ledger, Owner};
 

@@ -10,12 +10,12 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use tokio::task::coop::consume_budget;
 use tokio::time::MissedTickBehavior;
 
+use super::timers::Timer;
 use super::{Ctx, Home, warn_of_unsupported};
-use crate::actor::cell::AnyCell;
-use crate::actor::dead_letters::DeadReason;
-use crate::actor::send::deliver;
-use crate::actor::timers::Timer;
-use crate::actor::watch::Signal;
+use crate::actor::life::cell::AnyCell;
+use crate::actor::life::watch::Signal;
+use crate::actor::reference::send::deliver;
+use crate::actor::system::dead_letters::DeadReason;
 use crate::actor::{Actor, ActorRef, ActorTarget, Deferred, Failure, Handles, Message, Port, SentTo};
 use crate::base::{label, line};
 

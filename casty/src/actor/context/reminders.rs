@@ -10,11 +10,11 @@ use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::firings::{AnyMessage, Current, Firings};
 use super::{Ctx, Home};
-use crate::actor::cell::AnyCell;
-use crate::actor::firings::{AnyMessage, Current, Firings};
+use crate::actor::life::cell::AnyCell;
+use crate::actor::life::watch::Signal;
 use crate::actor::registration::Outbound;
-use crate::actor::watch::Signal;
 use crate::actor::{Access, Actor, ByteTarget, DeadReason, Env, Failure, Handles, Port, SentTo, WireMessage};
 use crate::base::{EntityId, label, line, saturating_add};
 use crate::codec::tag_of_version;

@@ -6,9 +6,9 @@ use futures_util::FutureExt;
 
 use super::extras::Watch;
 use super::{Ctx, Home};
-use crate::actor::cell::{AnyCell, Cell};
+use crate::actor::life::cell::{AnyCell, Cell};
+use crate::actor::life::watch::{ActorId, Interest, Signal, Terminated, Watcher};
 use crate::actor::remote::{ExportError, TooManyLinks, export_cell};
-use crate::actor::watch::{ActorId, Interest, Signal, Terminated, Watcher};
 use crate::actor::{Actor, ActorRef, ActorTarget, WatchesOthers};
 
 /// Why an actor cannot watch another actor, or link with it.

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+use super::cell::AnyCell;
+use super::supervision::{Attempts, Family};
+use super::watch::{ActorId, StopReason, Terminated};
 use super::{AsActor, Runner, started_or_failed};
-use crate::actor::cell::AnyCell;
-use crate::actor::supervision::{Attempts, Family};
-use crate::actor::watch::{ActorId, StopReason, Terminated};
 use crate::actor::{Actor, Directive, Failure};
 
 /// A running actor without its type, for operations that are rare. Many of these methods run the user's code. They return
@@ -48,7 +48,7 @@ pub(super) trait AnyRunner: Send {
     fn is_current(&self, instance: u64) -> bool;
     /// Gives a test access to the actor.
     #[cfg(feature = "testkit")]
-    fn look(&mut self, look: crate::actor::inspect::Look);
+    fn look(&mut self, look: super::inspect::Look);
     /// Notifies a test when the actor next has nothing to do.
     #[cfg(feature = "testkit")]
     fn when_idle(&mut self, notify: tokio::sync::oneshot::Sender<()>);
@@ -135,7 +135,7 @@ impl<A: Actor> AnyRunner for Runner<A> {
     }
 
     #[cfg(feature = "testkit")]
-    fn look(&mut self, look: crate::actor::inspect::Look) {
+    fn look(&mut self, look: super::inspect::Look) {
         if let Some(actor) = &mut self.actor {
             look(actor);
         }

@@ -3,10 +3,10 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use super::cell::{AnyCell, Cell, CellCore};
+use super::watch::{Ending, StopReason};
 use crate::actor::Actor;
-use crate::actor::cell::{AnyCell, Cell, CellCore};
-use crate::actor::dead_letters::DeadReason;
-use crate::actor::watch::{Ending, StopReason};
+use crate::actor::system::dead_letters::DeadReason;
 use crate::base::label;
 
 /// Cleans up when it is dropped, so that the clean-up also happens when the runtime drops the task.

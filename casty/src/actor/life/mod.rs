@@ -1,13 +1,19 @@
-//! The loop that runs one actor, from `on_start` to `on_stop`.
+//! The life of an actor, from its spawn to its end. This file has the loop that handles its messages.
 
 mod any;
+pub(super) mod cell;
 mod end;
+#[cfg(feature = "testkit")]
+pub(crate) mod inspect;
 mod phase;
 mod recover;
 mod signals;
+pub(super) mod spawn;
 #[cfg(feature = "testkit")]
 mod stand_in;
+pub(super) mod supervision;
 mod time_slice;
+pub(super) mod watch;
 
 use std::any::Any;
 use std::future::{Future, poll_fn};
@@ -27,14 +33,14 @@ use futures_util::future::BoxFuture;
 use pin_project_lite::pin_project;
 use tracing::Instrument;
 
+use self::cell::Cell;
+use self::supervision::Factory;
+use self::watch::StopReason;
 use super::Measured;
-use super::actor_type::ActorType;
-use super::blocking::Blocking;
-use super::cell::Cell;
-use super::cycles::Entered;
 use super::mailbox::Received;
-use super::supervision::Factory;
-use super::watch::StopReason;
+use super::system::actor_type::ActorType;
+use super::system::blocking::Blocking;
+use super::waits::cycles::Entered;
 use super::{Actor, Ctx, Failure};
 use crate::base::BoxError;
 

@@ -11,8 +11,8 @@
 
 use std::time::Duration;
 
-use crate::actor::supervision::Halt;
-use crate::actor::watch::StopReason;
+use super::supervision::Halt;
+use super::watch::StopReason;
 use crate::actor::{Directive, Failure};
 
 /// The part of its life that an actor is in.

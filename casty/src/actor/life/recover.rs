@@ -12,10 +12,10 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::AnyRunner;
+use super::cell::AnyCell;
 use super::phase::{self, LifeAction, LifeEvent, LifePhase};
-use crate::actor::cell::AnyCell;
-use crate::actor::supervision::Halt;
-use crate::actor::watch::{Signal, StopReason};
+use super::supervision::Halt;
+use super::watch::{Signal, StopReason};
 use crate::actor::{Directive, Failure, Strategy};
 use crate::base::{label, line};
 

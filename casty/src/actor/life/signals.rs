@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 
 use super::AnyRunner;
 use super::phase::LifeEvent;
-use crate::actor::watch::{Signal, StopReason};
+use super::watch::{Signal, StopReason};
 
 /// Handles the waiting signals. If this panics, the remaining signals stay in the queue.
 pub(super) fn handle_signals(runner: &mut dyn AnyRunner) -> BoxFuture<'_, Option<LifeEvent>> {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::cell::Cell;
 use super::end::End;
+use super::watch::{Signal, StopReason};
 use crate::actor::Actor;
-use crate::actor::cell::Cell;
 use crate::actor::mailbox::Received;
-use crate::actor::watch::{Signal, StopReason};
 
 /// Passes every message to the test.
 ///

@@ -4,7 +4,7 @@
 use std::task::Waker;
 
 use super::gate::wake;
-use crate::actor::recycle;
+use super::recycle;
 
 /// An idle actor keeps a buffer that holds at most this many messages, and returns larger ones to a pool. Large buffers can
 /// move between threads: a sender takes one from the pool of its own thread, and the actor returns it to the pool of another

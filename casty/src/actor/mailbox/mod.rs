@@ -6,6 +6,7 @@
 
 mod buffers;
 mod gate;
+pub(super) mod recycle;
 mod waiting;
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ pub use self::routing::Routing;
 pub use self::spawn::{SpawnPool, SpawningPool};
 pub use self::target::PoolTarget;
 pub(super) use self::worker::Place;
+use super::reference::send::try_send;
 use super::reply::Port;
-use super::send::try_send;
 use super::{Actor, ActorRef, Handles, Message, Recipient, Request, SendError, SendRequest, SentTo, Target};
 
 /// A reference to several actors of one type, the workers. Each message goes to one worker, which [`Routing`] selects.

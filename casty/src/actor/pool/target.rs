@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use super::routing::{Policy, Routing};
 use super::spawn::WorkerOptions;
 use super::worker::{Replace, Worker};
-use crate::actor::target::Ended;
+use crate::actor::reference::target::Ended;
 use crate::actor::{Actor, ActorId, Env, Local, Rejected, SpawnError, StopReason, Target};
 use crate::base::{label, line};
 

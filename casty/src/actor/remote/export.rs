@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Address, RemoteType, TooManyExported};
 use crate::actor::RegistryError;
-use crate::actor::cell::AnyCell;
+use crate::actor::life::cell::AnyCell;
 use crate::actor::registration::Registry;
 
 /// Why a reference cannot be sent to other nodes.

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 
 use super::relay::{QueuedMessage, Relay, acknowledge};
 use super::{Address, Exchange, export, sender};
-use crate::actor::cell::{AnyCell, Cell, Local};
+use crate::actor::life::cell::{AnyCell, Cell, Local};
+use crate::actor::life::watch::Signal;
 use crate::actor::registration::Registry;
 use crate::actor::registration::{Origin, Outbound};
 use crate::actor::reply::ReplySink;
-use crate::actor::watch::Signal;
 use crate::actor::{
     ActorId, ActorRef, ByteTarget, Env, Failure, Registered, Rejected, Routed, StopReason, Target, Terminated,
 };

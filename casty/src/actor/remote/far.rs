@@ -6,12 +6,12 @@ use std::future::poll_fn;
 use std::sync::Arc;
 
 use super::{Address, ExportError};
-use crate::actor::dead_letters::DeadReason;
 use crate::actor::error::SendError;
-use crate::actor::recipient::{Deliver, Delivery};
+use crate::actor::reference::recipient::{Deliver, Delivery};
+use crate::actor::reference::target::Ended;
 use crate::actor::registration::{Outbound, Registry};
 use crate::actor::scope::{self, Held};
-use crate::actor::target::Ended;
+use crate::actor::system::dead_letters::DeadReason;
 use crate::actor::{Access, ActorId, AskFailure, ByteTarget, Rejected, WireMessage};
 use crate::codec::{buffer, stack};
 

@@ -7,6 +7,7 @@ mod exchange;
 mod export;
 mod exported;
 mod far;
+pub(crate) mod format_check;
 mod home;
 mod naming;
 mod relay;

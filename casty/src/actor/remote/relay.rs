@@ -8,9 +8,9 @@ use std::task::{Context, Poll, Waker};
 use tokio::time::{Instant, sleep_until};
 
 use super::exported::Export;
-use crate::actor::cell::{CellCore, Local};
-use crate::actor::dead_letters::DeadReason;
+use crate::actor::life::cell::{CellCore, Local};
 use crate::actor::reply::drop_displaced;
+use crate::actor::system::dead_letters::DeadReason;
 use crate::actor::{Actor, Registered, Rejected};
 use crate::base::{NodeKey, spawn_boxed};
 

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{Address, ExportError, export_cell};
-use crate::actor::cell::AnyCell;
+use crate::actor::life::cell::AnyCell;
 use crate::actor::{Actor, ActorSystem, Failure, Registered, SpawnError};
 use crate::codec::{DecodeError, decode};
 

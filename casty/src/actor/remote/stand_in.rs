@@ -5,8 +5,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::Address;
-use crate::actor::provided::Provided;
 use crate::actor::registration::Outbound;
+use crate::actor::system::provided::Provided;
 use crate::actor::{ByteTarget, Env, Rejected};
 
 /// Has the address of an actor, or none for an entity.

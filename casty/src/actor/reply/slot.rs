@@ -14,9 +14,9 @@ use parking_lot::Mutex;
 use super::Port;
 use super::sweeper::{Due, Sweeper, Timed};
 use super::unanswered::{Unanswered, unanswered};
-use crate::actor::cycles;
 use crate::actor::error::AskFailure;
-use crate::actor::recycle;
+use crate::actor::mailbox::recycle;
+use crate::actor::waits::cycles;
 
 /// The most free slots that a thread keeps for each reply type and system.
 const POOLED_MAX: usize = 256;

@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Handle, Id};
 use tokio::time::Instant;
 
-use crate::actor::cycles::Waits;
+use crate::actor::waits::cycles::Waits;
 use crate::base::spawn_boxed_on;
 
 /// How long a new ask may wait for its first pass.

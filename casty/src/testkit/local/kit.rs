@@ -6,7 +6,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::mpsc;
 
 use super::{Probe, Stub, TestActor};
-use crate::actor::{Actor, ActorRef, ActorSystem, Message, Spawn, SpawnError, inspect};
+use crate::actor::life::inspect;
+use crate::actor::{Actor, ActorRef, ActorSystem, Message, Spawn, SpawnError};
 
 /// How long an expectation waits by default.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::Unmet;
-use crate::actor::{Actor, ActorRef, StopReason, inspect};
+use crate::actor::life::inspect;
+use crate::actor::{Actor, ActorRef, StopReason};
 
 /// A normal actor whose state and mailbox the test can read.
 ///

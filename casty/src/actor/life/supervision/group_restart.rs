@@ -1,0 +1,77 @@
+//! Restarting a group of children: all of them stop, from the newest to the oldest; then all start, from the oldest to the
+//! newest.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+
+use super::Family;
+use crate::actor::life::cell::CellCore;
+use crate::actor::life::watch::Signal;
+use crate::actor::waits::cycles::GROUP_RESTART;
+use crate::actor::waits::waiting::UnlimitedWait;
+use crate::base::spawn_boxed;
+
+/// Tells an actor to end its current instance, and to wait before it creates the next one.
+///
+/// The channel ends that this struct holds are dropped with it. So the group restart never waits for an actor that has
+/// stopped.
+#[derive(Debug)]
+pub(in crate::actor) struct Halt {
+    /// Dropped when the instance has ended.
+    pub(in crate::actor) halted: Option<oneshot::Sender<()>>,
+    /// Ready when the next instance may be created.
+    pub(in crate::actor) go: oneshot::Receiver<()>,
+    /// Dropped when the next instance has started, or will not start.
+    pub(in crate::actor) _started: oneshot::Sender<()>,
+}
+
+impl Family {
+    /// Restarts a child after `delay`, together with the children that the parent's strategy selects. The child has failed,
+    /// and waits for its signal to halt.
+    pub(in crate::actor) fn restart_group(self: &Arc<Self>, number: u64, delay: Duration) {
+        let Some(epoch) = self.epoch(number) else { return };
+        spawn_boxed(restart_group(Arc::clone(self), number, epoch, delay));
+    }
+
+    /// Records in the wait-for graph that a child handles no message until the group restart continues.
+    pub(in crate::actor) fn child_awaits_restart(&self, child: &CellCore) -> Option<UnlimitedWait> {
+        UnlimitedWait::of_lifecycle(child, child.waiting_key(), [self.restart_key()].into())
+    }
+
+    /// Records in the wait-for graph that the group restart waits until a child has halted or started.
+    pub(in crate::actor) fn restart_awaits(&self, child: &CellCore) -> Option<UnlimitedWait> {
+        UnlimitedWait::of_lifecycle(child, self.restart_key(), [child.waiting_key()].into())
+    }
+
+    /// Returns the key of this family's group restarts in the wait-for graph.
+    fn restart_key(&self) -> u64 {
+        GROUP_RESTART | std::ptr::from_ref(self).addr() as u64
+    }
+}
+
+async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Duration) {
+    let _turn = family.group_restart.lock().await;
+    // A sibling failed at the same time, and its group restart included this child.
+    if family.epoch(number) != Some(epoch) {
+        return;
+    }
+    let mut waiting = Vec::new();
+    for cell in family.affected(number).into_iter().rev() {
+        let (halted, on_halted) = oneshot::channel();
+        let (go, on_go) = oneshot::channel();
+        let (started, on_started) = oneshot::channel();
+        let _awaited = family.restart_awaits(&cell);
+        cell.signal(Signal::Halt(Halt { halted: Some(halted), go: on_go, _started: started }));
+        // The actor drops its end of the channel when the instance has ended. So the result is always an error.
+        let _ = on_halted.await;
+        waiting.push((go, on_started));
+    }
+    tokio::time::sleep(delay).await;
+    for (go, on_started) in waiting.into_iter().rev() {
+        // This fails if the actor has stopped in the meantime.
+        let _ = go.send(());
+        let _ = on_started.await;
+    }
+}
