@@ -12,6 +12,7 @@ mod generics;
 mod idle;
 mod instruments;
 mod lifecycle_rings;
+mod lifetime;
 mod namespaces;
 mod node_instruments;
 mod order;

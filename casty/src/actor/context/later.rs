@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -12,11 +13,11 @@ use tokio::time::MissedTickBehavior;
 
 use super::timers::Timer;
 use super::{Ctx, Home, warn_of_unsupported};
-use crate::actor::life::cell::AnyCell;
+use crate::actor::life::cell::{AnyCell, Cell};
 use crate::actor::life::watch::Signal;
 use crate::actor::reference::send::deliver;
 use crate::actor::system::dead_letters::DeadReason;
-use crate::actor::{Actor, ActorRef, ActorTarget, Deferred, Failure, Handles, Message, Port, SentTo};
+use crate::actor::{Actor, ActorRef, Deferred, Failure, Handles, Message, Port, SentTo};
 use crate::base::{label, line};
 
 impl<A: Actor> Ctx<A> {
@@ -196,35 +197,61 @@ impl<A: Actor> Ctx<A> {
         M: Message,
         A: Handles<M>,
     {
-        let (myself, instance) = (ActorRef::downgrade(&self.myself()), self.extras().instance);
-        let weak = myself.clone();
-        let messages = async move {
-            let mut stream = pin!(stream);
-            while let Some(item) = stream.next().await {
-                let message = then(item);
-                let Some(myself) = myself.upgrade() else { return };
-                send_to_self(&myself, message).await;
-                // The stream and the mailbox can both be always ready.
-                consume_budget().await;
+        let owner = self.stream_owner();
+        let attached = async move {
+            let messages = async {
+                let mut stream = pin!(stream);
+                while let Some(item) = stream.next().await {
+                    let message = then(item);
+                    let Some(myself) = owner.reference() else { return };
+                    send_to_self(&myself, message).await;
+                    // The stream and the mailbox can both be always ready.
+                    consume_budget().await;
+                }
+            };
+            if let Err(panic) = AssertUnwindSafe(messages).catch_unwind().await {
+                owner.fail(Failure::from_panic(panic));
             }
         };
-        let attached = AssertUnwindSafe(messages).catch_unwind().map(move |ended| {
-            if let (Err(panic), Some(myself)) = (ended, weak.upgrade()) {
-                let failure = Failure::from_panic(panic);
-                match myself.target() {
-                    ActorTarget::Local(local) => _ = local.cell().signal(Signal::Failed(failure, instance)),
-                    ActorTarget::Remote(remote) => {
-                        tracing::error!(
-                            target: "casty::actor::context::later",
-                            actor = %label(&remote.id()),
-                            panic = %line(&failure),
-                            "a stream of the entity panicked in `attach_stream`"
-                        );
-                    }
-                }
-            }
-        });
         self.extras().run(attached.boxed());
+    }
+
+    fn stream_owner(&mut self) -> StreamOwner<A> {
+        match &self.home {
+            Home::Local(cell) => StreamOwner::Local { cell: Arc::clone(cell), instance: self.extras().instance },
+            Home::Entity(entity) => StreamOwner::Entity(entity.myself.clone()),
+        }
+    }
+}
+
+/// The actor that a stream is attached to. This doesn't keep the actor running.
+enum StreamOwner<A: Actor> {
+    Local { cell: Arc<Cell<A>>, instance: u64 },
+    Entity(ActorRef<A>),
+}
+
+impl<A: Actor> StreamOwner<A> {
+    /// Returns `None` if the actor takes no more messages. A weak reference would also fail while a starting actor has no references.
+    fn reference(&self) -> Option<ActorRef<A>> {
+        match self {
+            Self::Local { cell, .. } if cell.is_closed() => None,
+            Self::Local { cell, .. } => Some(ActorRef::local(cell.reference())),
+            Self::Entity(myself) => Some(myself.clone()),
+        }
+    }
+
+    fn fail(&self, failure: Failure) {
+        match self {
+            Self::Local { cell, instance } => _ = cell.signal(Signal::Failed(failure, *instance)),
+            Self::Entity(myself) => {
+                tracing::error!(
+                    target: "casty::actor::context::later",
+                    actor = %label(&myself.id()),
+                    panic = %line(&failure),
+                    "a stream of the entity panicked in `attach_stream`"
+                );
+            }
+        }
     }
 }
 

@@ -76,6 +76,9 @@ impl<A: Actor> Ctx<A> {
 
     /// Returns a reference to this actor. The actor does not stop while this reference is kept, even if all others are
     /// dropped.
+    ///
+    /// That holds in the first `on_start` even if the spawner has already dropped its reference. Later, an actor that has lost its last
+    /// reference is draining, and a new reference can't revive it.
     pub fn myself(&self) -> ActorRef<A> {
         match &self.home {
             Home::Local(cell) => ActorRef::local(cell.reference()),

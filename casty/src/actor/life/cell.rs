@@ -2,12 +2,12 @@
 
 use std::any::{Any, TypeId};
 use std::ops::Deref;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use tokio::task::AbortHandle;
 
+use super::references::ReferenceCount;
 use super::supervision::Family;
 use super::watch::{ActorId, Ending, Sideband, Signal, StopReason};
 use crate::actor::mailbox::{AnyMailbox, Mailbox, Refused};
@@ -39,9 +39,7 @@ pub(in crate::actor) struct CellCore {
     pub(in crate::actor) number: u64,
     /// Aborts the actor's task if the actor does not stop by itself.
     pub(in crate::actor) task: OnceLock<AbortHandle>,
-    /// The number of references that keep the actor from draining. The references of the system and of the actor's own task
-    /// are not counted.
-    references: AtomicUsize,
+    references: ReferenceCount,
 }
 
 /// The optional properties of an actor.
@@ -89,6 +87,13 @@ pub(in crate::actor) trait AnyCell: Any + Send + Sync {
         accepted
     }
 
+    /// Lets the actor drain if `on_start` has left it without references.
+    fn finish_first_start(&self) {
+        if self.core().references.finish_first_start() {
+            self.mailbox().close();
+        }
+    }
+
     /// Stops the actor after the current message.
     fn stop(&self) {
         self.mailbox().stop();
@@ -134,7 +139,7 @@ impl<A: Actor> Cell<A> {
             attributes: (!attributes.is_empty()).then(|| Box::new(attributes)),
             number,
             task: OnceLock::new(),
-            references: AtomicUsize::new(1),
+            references: ReferenceCount::one(),
         };
         Local(Arc::new(Self { mailbox, core }))
     }
@@ -176,23 +181,29 @@ impl<A: Actor> Cell<A> {
         self.displace(msg);
     }
 
-    /// Creates another counted reference. The actor itself may call this after its last reference was dropped. It is then
-    /// already draining, and the new reference does not change that.
+    /// Creates another counted reference. The actor itself may call this after its last reference was dropped. Unless it is
+    /// still starting, it is then already draining, and the new reference does not change that.
     pub(in crate::actor) fn reference(self: &Arc<Self>) -> Local<A> {
-        self.references.fetch_add(1, Ordering::Relaxed);
+        self.references.add();
         Local(Arc::clone(self))
     }
 
     /// Creates a reference, unless the actor is stopping.
     pub(in crate::actor) fn try_reference(self: &Arc<Self>) -> Option<Local<A>> {
-        let more = |count: usize| (count > 0).then(|| count + 1);
-        self.references.try_update(Ordering::Relaxed, Ordering::Relaxed, more).ok()?;
+        if !self.references.try_add() {
+            return None;
+        }
         let local = Local(Arc::clone(self));
         (!self.mailbox.is_closed()).then_some(local)
     }
 }
 
 impl CellCore {
+    /// Keeps the mailbox open until [`AnyCell::finish_first_start`], even without references.
+    pub(super) fn begin_first_start(&self) {
+        self.references.begin_first_start();
+    }
+
     /// Returns the family of the parent, if the actor is a child.
     pub(in crate::actor) fn family(&self) -> Option<&Arc<Family>> {
         self.attributes.as_ref()?.family.as_ref()
@@ -358,7 +369,7 @@ impl<A: Actor> Clone for Local<A> {
 impl<A: Actor> Drop for Local<A> {
     #[inline]
     fn drop(&mut self) {
-        if self.0.references.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.0.references.remove() {
             self.0.mailbox.close();
         }
     }

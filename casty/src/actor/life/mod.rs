@@ -7,6 +7,7 @@ mod end;
 pub(crate) mod inspect;
 mod phase;
 mod recover;
+mod references;
 mod signals;
 pub(super) mod spawn;
 #[cfg(feature = "testkit")]
@@ -54,10 +55,15 @@ pub(super) fn run<A: Actor>(
     factory: Option<Box<Factory<A>>>,
     cell: Arc<Cell<A>>,
 ) -> impl Future<Output = ()> + Send {
+    if A::HAS_START {
+        cell.begin_first_start();
+    }
     let ctx = Ctx::local(Arc::clone(&cell));
     let mut runner = Runner { actor: Some(actor), factory, ctx, end: End::new(cell) };
     async move {
-        if A::HAS_START && !Box::pin(start_first(&mut runner)).await {
+        if A::HAS_START
+            && !Box::pin(recover::advance(&mut runner, LifePhase::Starting, LifeEvent::MayStart(None))).await
+        {
             return;
         }
         loop {
@@ -94,20 +100,6 @@ impl<A: Actor> Runner<A> {
     /// Returns whether dropping the runner is all that the end of the actor requires.
     fn has_nothing_to_finish(&self) -> bool {
         !A::HAS_STOP && !self.ctx.has_extras()
-    }
-}
-
-/// Runs the first `on_start`. Returns whether the actor continues.
-#[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
-fn start_first<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = bool> + Send {
-    async move {
-        let key = runner.end.cell.waiting_key();
-        let Some(actor) = &mut runner.actor else { return false };
-        let started = AsActor::new(key, actor.started(&mut runner.ctx)).await;
-        match started_or_failed(started) {
-            Ok(()) => true,
-            Err(failure) => recover::advance(runner, LifePhase::Starting, LifeEvent::StartFailed(failure)).await,
-        }
     }
 }
 

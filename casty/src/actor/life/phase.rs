@@ -51,7 +51,7 @@ pub(super) enum LifeEvent {
     RestartLimitReached(Failure),
     /// A group restart tells the actor to end its instance.
     Halted(Halt),
-    /// The next instance may start. A group restart waits for that until its signal is dropped.
+    /// An instance may start. A group restart waits for that until its signal is dropped.
     MayStart(Option<Halt>),
     /// The mailbox is closed, and all its messages are handled.
     MailboxClosed,
@@ -94,6 +94,7 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
     use LifePhase::*;
 
     match (phase, event) {
+        (Starting | Restarting, MayStart(halt)) => (phase, StartInstance(halt)),
         (Starting | Restarting, Started) => (Running, HandleMessages),
         (Starting, StartFailed(failure)) => (Stopping, GiveUpStart(failure)),
 
@@ -108,7 +109,6 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
         (Restarting, GroupRestartAllowed(delay)) => (Restarting, RequestGroupRestart(delay)),
         (Restarting, RestartLimitReached(failure)) => (Stopping, Escalate(failure)),
         (Running | Restarting, Halted(halt)) => (Restarting, JoinGroupRestart(halt)),
-        (Restarting, MayStart(halt)) => (Restarting, StartInstance(halt)),
         (Restarting, StartFailed(failure)) => (Restarting, PlanRestart(failure)),
 
         (Draining, Drained) => (Stopping, Stop(StopReason::Stopped)),

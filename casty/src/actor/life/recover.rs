@@ -1,4 +1,4 @@
-//! Performs the actions of the table in `phase.rs`: restarts an actor after a failure, or ends it.
+//! Performs the actions of the table in `phase.rs`: starts an actor, restarts it after a failure, and ends it.
 //!
 //! All of this is rare, so the code uses the actor as an [`AnyRunner`]. It is compiled once, and not for each actor type.
 
@@ -32,7 +32,8 @@ pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut even
                 LifeAction::PrepareRestart(delay) => prepare_restart(runner, delay).await,
                 LifeAction::RequestGroupRestart(delay) => request_group_restart(runner.cell(), delay).await,
                 LifeAction::JoinGroupRestart(halt) => join_group_restart(runner, halt).await,
-                LifeAction::StartInstance(halt) => start_instance(runner, halt).await,
+                LifeAction::StartInstance(_) if phase == LifePhase::Starting => start_first_instance(runner).await,
+                LifeAction::StartInstance(halt) => restart_instance(runner, halt).await,
                 LifeAction::GiveUpStart(failure) => give_up_start(runner, failure).await,
                 LifeAction::Escalate(failure) => escalate(runner.cell(), failure),
                 LifeAction::Drain => drain(runner).await,
@@ -130,8 +131,18 @@ async fn join_group_restart(runner: &mut dyn AnyRunner, mut halt: Halt) -> LifeE
     }
 }
 
+async fn start_first_instance(runner: &mut dyn AnyRunner) -> LifeEvent {
+    let started = runner.started().await;
+    if let Err(failure) = started {
+        return LifeEvent::StartFailed(failure);
+    }
+
+    runner.cell().finish_first_start();
+    LifeEvent::Started
+}
+
 /// Creates an instance, and runs its `on_start`. A group restart continues when `halt` is dropped.
-async fn start_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> LifeEvent {
+async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> LifeEvent {
     let _awaited = match (&halt, runner.cell().family()) {
         (Some(_), Some(family)) => family.restart_awaits(runner.cell()),
         _ => None,

@@ -138,7 +138,11 @@ impl Branch {
             return Err("the start fails".into());
         }
 
-        self.nursery.journal.lock().instances[self.instance].has_started = true;
+        let myself = ctx.myself();
+        let is_open = ActorRef::downgrade(&myself).upgrade().is_some();
+        let mut history = self.nursery.journal.lock();
+        history.instances[self.instance].has_started = true;
+        history.instances[self.instance].was_open_at_start = is_open;
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::runtime::Builder;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::branch::{Branch, BranchPlan, Nursery, Task};
 use super::journal::{History, Journal, Watcher};
@@ -75,8 +75,8 @@ impl Driver {
         match self.rng.random_range(0..100) {
             0..4 => self.spawn_tree().await,
             4..7 => drop(self.roots.pop()),
-            7..11 => branch.drain(),
-            11..15 if is_rough => branch.stop(),
+            7..11 => self.end(&branch, ActorRef::drain),
+            11..15 if is_rough => self.end(&branch, ActorRef::stop),
             15..30 if is_rough => self.call(branch, Task::Panic),
             30..33 if is_rough => self.call(branch, Task::Wait(HANG)),
             33..36 => self.call(branch, Task::DropChild),
@@ -101,7 +101,16 @@ impl Driver {
 
     async fn spawn_tree(&mut self) {
         let plan = BranchPlan::random(&mut self.rng, 3, !is_gentle(self.seed));
-        self.roots.extend(self.nursery.spawn_root(&self.system, &plan).await);
+        let root = self.nursery.spawn_root(&self.system, &plan).await;
+        // Some spawners drop their reference before the actor has started.
+        if self.rng.random_bool(0.8) {
+            self.roots.extend(root);
+        }
+    }
+
+    fn end(&self, branch: &ActorRef<Branch>, end: fn(&ActorRef<Branch>)) {
+        self.nursery.journal.lock().record_of(&branch.id()).asked_to_end.get_or_insert_with(Instant::now);
+        end(branch);
     }
 
     /// Sends or asks. No other task runs between the choice of the actor and this call, so its mailbox accepts the message.

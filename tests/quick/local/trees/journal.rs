@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use casty::prelude::*;
 use casty::{ActorId, WeakActorRef};
+use tokio::time::Instant;
 
 use super::branch::{Branch, BranchPlan};
 
@@ -39,6 +40,10 @@ impl History {
         self.steps
     }
 
+    pub(super) fn record_of(&mut self, wanted: &ActorId) -> &mut ActorRecord {
+        self.actors.iter_mut().find(|actor| actor.address.as_ref().is_some_and(|(id, _)| id == wanted)).unwrap()
+    }
+
     pub(super) fn instances_of(&self, actor: usize) -> impl Iterator<Item = &InstanceRecord> {
         self.instances.iter().filter(move |instance| instance.actor == actor)
     }
@@ -51,13 +56,15 @@ pub(super) struct ActorRecord {
     pub(super) parent: Option<usize>,
     /// Set once the spawn has finished.
     pub(super) address: Option<(ActorId, WeakActorRef<Branch>)>,
+    /// When the run first stopped or drained the actor.
+    pub(super) asked_to_end: Option<Instant>,
     /// The reasons that its watcher has heard.
     pub(super) ends: Vec<StopReason>,
 }
 
 impl ActorRecord {
     pub(super) fn new(plan: Arc<BranchPlan>, parent: Option<usize>) -> Self {
-        Self { plan, parent, address: None, ends: Vec::new() }
+        Self { plan, parent, address: None, asked_to_end: None, ends: Vec::new() }
     }
 }
 
@@ -65,6 +72,8 @@ impl ActorRecord {
 pub(super) struct InstanceRecord {
     pub(super) actor: usize,
     pub(super) has_started: bool,
+    /// Whether a reference from `ctx.myself()` accepted messages at the end of `on_start`.
+    pub(super) was_open_at_start: bool,
     /// The step of each call of `on_stop`.
     pub(super) stops: Vec<u64>,
     /// The step of its destructor.
@@ -82,10 +91,6 @@ impl Watcher {
     }
 
     fn on_terminated(&mut self, terminated: Terminated) {
-        for actor in &mut self.0.lock().actors {
-            if actor.address.as_ref().is_some_and(|(id, _)| *id == terminated.who) {
-                actor.ends.push(terminated.reason.clone());
-            }
-        }
+        self.0.lock().record_of(&terminated.who).ends.push(terminated.reason);
     }
 }

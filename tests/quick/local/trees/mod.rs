@@ -79,3 +79,15 @@ fn each_actor_ends_and_its_watcher_hears_of_it_once() {
         }
     }
 }
+
+#[test]
+fn a_reference_from_the_first_on_start_works_although_the_spawner_has_dropped_its_own() {
+    for FinishedRun { seed, history, report, .. } in runs() {
+        for (at, actor) in history.actors.iter().enumerate() {
+            let is_left_alone = actor.parent.is_none() && actor.asked_to_end.is_none() && report.is_none();
+            if is_left_alone && let Some(first) = history.instances_of(at).find(|instance| instance.has_started) {
+                assert!(first.was_open_at_start, "seed {seed}: {actor:?}");
+            }
+        }
+    }
+}
