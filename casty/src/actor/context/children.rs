@@ -14,8 +14,8 @@ impl<A: Actor> Ctx<A> {
     /// before. So a child can still call the children of earlier types while it stops. The place of a type depends on its first child.
     /// All children of one type stop at the same time.
     ///
-    /// Like any other actor, a child also stops when the last reference to it is dropped, so keep the reference. If the
-    /// child fails, its own `on_error` decides what happens. A child that is spawned by value cannot restart. Use
+    /// Like any other actor, a child also stops when the last reference to it is dropped, so keep the reference or call
+    /// [`Spawn::keep_running`]. If the child fails, its own `on_error` decides what happens. A child that is spawned by value cannot restart. Use
     /// [`spawn_with`](Self::spawn_with) for a child that can. An entity cannot have children, and the spawn fails.
     pub fn spawn<B: Actor>(&mut self, child: B) -> Spawn<B> {
         let parent = self.parent();

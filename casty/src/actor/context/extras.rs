@@ -39,6 +39,7 @@ pub(super) struct Attached {
     pub(super) watched: StableMap<ActorId, Watch>,
     /// Futures whose output goes to the actor. Finished futures are removed when another one is added.
     futures: JoinSet<()>,
+    pub(super) has_run_futures: bool,
     /// `None` if the actor is no entity.
     entity: Option<Arc<dyn Owner>>,
     /// Tests that wait until the actor has nothing to do.
@@ -150,6 +151,7 @@ impl Attached {
             family: None,
             watched: StableMap::default(),
             futures: JoinSet::new(),
+            has_run_futures: false,
             entity: ledger.map(Ledger::owner),
             #[cfg(feature = "testkit")]
             when_idle: Vec::new(),
@@ -163,6 +165,7 @@ impl Attached {
 
     /// Runs a future that belongs to the actor.
     pub(super) fn run(&mut self, mut future: BoxFuture<'static, ()>) -> AbortHandle {
+        self.has_run_futures = true;
         self.remove_finished();
         if let Some(entity) = self.entity.clone() {
             // The next instance may already run while this one waits to be dropped.

@@ -259,6 +259,11 @@ impl<A: Actor> Ctx<A> {
         })
     }
 
+    /// Returns whether the instance has a running timer, or has started a future, a stream or a child.
+    pub(super) fn has_background_work(&mut self) -> bool {
+        self.extras.as_ref().is_some_and(|extras| extras.has_run_futures || extras.family.is_some()) || self.is_busy()
+    }
+
     /// Returns the actor's children, if it ever had any.
     pub(super) fn family(&self) -> Option<&Arc<Family>> {
         self.extras.as_ref()?.family.as_ref()

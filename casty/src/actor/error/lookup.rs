@@ -8,7 +8,8 @@ use crate::base::label;
 pub enum LookupError {
     /// No running actor has the name.
     #[error(
-        "cannot find an actor named `{name}`: none is running in the system `{system}`; spawn it with `.named(\"{name}\")`",
+        "cannot find an actor named `{name}`: none is running in the system `{system}`; spawn it with `.named(\"{name}\")`, and \
+         keep a reference to it or add `.keep_running()`",
         system = label(.system), name = label(.name)
     )]
     NotFound {
@@ -19,7 +20,8 @@ pub enum LookupError {
     },
     /// No running actor of the type was spawned with `unique`.
     #[error(
-        "cannot find a unique `{actor}`: none is running in the system `{system}`; spawn it with `.unique()`",
+        "cannot find a unique `{actor}`: none is running in the system `{system}`; spawn it with `.unique()`, and keep a \
+         reference to it or add `.keep_running()`",
         system = label(.system)
     )]
     NotUnique {

@@ -24,6 +24,10 @@ pub(super) trait AnyRunner: Send {
     fn set_reason(&mut self, reason: StopReason);
     /// [`End::drop_remaining`](super::End::drop_remaining), including the stashed messages.
     fn drop_remaining(&mut self);
+    /// Returns whether any instance has handled a message.
+    fn has_handled(&self) -> bool;
+    /// [`Ctx::has_background_work`](crate::actor::Ctx::has_background_work).
+    fn has_background_work(&mut self) -> bool;
 
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
     fn attempts(&mut self) -> Option<&mut Attempts>;
@@ -70,6 +74,14 @@ impl<A: Actor> AnyRunner for Runner<A> {
     fn drop_remaining(&mut self) {
         self.ctx.unstash_into(&mut self.end.batch);
         self.end.drop_remaining();
+    }
+
+    fn has_handled(&self) -> bool {
+        self.end.has_handled
+    }
+
+    fn has_background_work(&mut self) -> bool {
+        self.ctx.has_background_work()
     }
 
     fn attempts(&mut self) -> Option<&mut Attempts> {

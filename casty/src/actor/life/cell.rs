@@ -101,6 +101,7 @@ pub(in crate::actor) trait AnyCell: Any + Send + Sync {
 
     /// Stops the actor after the queued messages.
     fn drain(&self) {
+        self.core().references.note_drain();
         self.mailbox().close();
     }
 }
@@ -199,6 +200,24 @@ impl<A: Actor> Cell<A> {
 }
 
 impl CellCore {
+    /// Adds a reference that is never dropped.
+    pub(super) fn keep_running(&self) {
+        self.references.add();
+    }
+
+    /// Returns whether the actor drains for another reason than its last reference.
+    pub(super) fn was_told_to_drain(&self) -> bool {
+        self.references.was_told_to_drain()
+    }
+
+    pub(super) fn has_attributes(&self) -> bool {
+        self.attributes.is_some()
+    }
+
+    pub(super) fn is_in_pool(&self) -> bool {
+        self.attributes.as_ref().is_some_and(|attributes| attributes.place.is_some())
+    }
+
     /// Keeps the mailbox open until [`AnyCell::finish_first_start`], even without references.
     pub(super) fn begin_first_start(&self) {
         self.references.begin_first_start();

@@ -20,6 +20,8 @@ pub(super) struct End<A: Actor> {
     normal: bool,
     /// The number of messages that were handled since the last update of the metrics. The actor updates them when it yields or sleeps.
     pub(super) handled: u32,
+    /// Whether any update of the metrics has counted a message.
+    pub(super) has_handled: bool,
 }
 
 /// Stops an actor that was never started.
@@ -30,7 +32,7 @@ pub(in crate::actor) fn abort<A: Actor>(cell: Arc<Cell<A>>) {
 
 impl<A: Actor> End<A> {
     pub(super) fn new(cell: Arc<Cell<A>>) -> Self {
-        Self { cell, batch: Vec::new(), reason: None, normal: false, handled: 0 }
+        Self { cell, batch: Vec::new(), reason: None, normal: false, handled: 0, has_handled: false }
     }
 
     /// Sets the reason that is reported to watchers.
@@ -44,6 +46,7 @@ impl<A: Actor> End<A> {
     /// Adds the handled messages to the metrics.
     #[inline]
     pub(super) fn count_handled(&mut self) {
+        self.has_handled |= self.handled > 0;
         self.cell.kind.meters.count_handled(std::mem::take(&mut self.handled));
     }
 

@@ -99,7 +99,8 @@ struct Runner<A: Actor> {
 impl<A: Actor> Runner<A> {
     /// Returns whether dropping the runner is all that the end of the actor requires.
     fn has_nothing_to_finish(&self) -> bool {
-        !A::HAS_STOP && !self.ctx.has_extras()
+        let may_end_unused = !self.end.has_handled && (self.factory.is_some() || self.end.cell.has_attributes());
+        !A::HAS_STOP && !self.ctx.has_extras() && !may_end_unused
     }
 }
 

@@ -201,7 +201,27 @@ fn escalate(cell: &dyn AnyCell, failure: Failure) -> LifeEvent {
     LifeEvent::MustStop(StopReason::Failed(failure))
 }
 
+/// Warns once for each type if an actor that was clearly meant to run ends because nobody has kept its reference.
+fn warn_if_unused(runner: &mut dyn AnyRunner) {
+    if runner.has_handled() || runner.cell().was_told_to_drain() || runner.cell().is_in_pool() {
+        return;
+    }
+
+    let has_policy = runner.attempts().is_some_and(|attempts| attempts.has_policy());
+    let has_work = runner.has_background_work();
+    let cell = runner.cell();
+    let is_meant_to_run = has_policy || has_work || cell.name().is_some() || cell.unique().is_some();
+    if is_meant_to_run && cell.shared().env().is_first_warning(cell.actor(), "keep_running") {
+        tracing::warn!(
+            target: "casty::actor::life::recover",
+            actor = %label(&cell.address()),
+            "an actor stops before it has handled a message, because its last reference was dropped; keep a reference, or spawn it with `.keep_running()`"
+        );
+    }
+}
+
 async fn drain(runner: &mut dyn AnyRunner) -> LifeEvent {
+    warn_if_unused(runner);
     runner.set_reason(StopReason::Stopped);
     let Some(family) = runner.children() else { return LifeEvent::Drained };
     let _waiting = family.awaited_by(runner.cell());

@@ -5,8 +5,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Set until the first start has finished. The mailbox stays open meanwhile, so that `on_start` can hand out references.
 const STARTING: usize = 1 << (usize::BITS - 1);
 
+/// Set if the actor was told to drain before it lost its last reference.
+const TOLD_TO_DRAIN: usize = STARTING >> 1;
+
 /// The bits of the count itself.
-const COUNT: usize = STARTING - 1;
+const COUNT: usize = TOLD_TO_DRAIN - 1;
 
 /// The number of references that keep an actor running. Those of the system and of the actor's own task are not counted.
 ///
@@ -33,6 +36,16 @@ impl ReferenceCount {
     #[inline]
     pub(super) fn remove(&self) -> bool {
         self.0.fetch_sub(1, Ordering::AcqRel) == 1
+    }
+
+    /// Notes that the caller closes the mailbox, unless the last reference has already done that.
+    pub(super) fn note_drain(&self) {
+        let told = |word: usize| (word != 0).then_some(word | TOLD_TO_DRAIN);
+        let _ = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, told);
+    }
+
+    pub(super) fn was_told_to_drain(&self) -> bool {
+        self.0.load(Ordering::Relaxed) & TOLD_TO_DRAIN != 0
     }
 
     pub(super) fn begin_first_start(&self) {

@@ -35,6 +35,7 @@ pub struct Spawn<A: Actor> {
     source: Source<A>,
     capacity: usize,
     overflow: Overflow,
+    keeps_running: bool,
     options: Options,
 }
 
@@ -102,7 +103,7 @@ impl<A: Actor> Spawn<A> {
 
     fn new(shared: Arc<Shared>, source: Source<A>, capacity: usize) -> Self {
         let options = Options { shared, parent: Parent::None, name: None, unique: false, phase: 0, place: None };
-        Self { source, capacity, overflow: Overflow::Wait, options }
+        Self { source, capacity, overflow: Overflow::Wait, keeps_running: false, options }
     }
 
     pub(in crate::actor) fn child_of(mut self, parent: Parent) -> Self {
@@ -116,7 +117,7 @@ impl<A: Actor> Spawn<A> {
         self
     }
 
-    /// Gives the actor a name, so that it can be looked up while it runs.
+    /// Gives the actor a name, so that it can be looked up while it runs. A name doesn't [keep it running](Self::keep_running).
     ///
     /// On a node of a cluster, the name is unique in the cluster, and [`Node::lookup`] finds the actor from every node. The
     /// actor starts after the cluster has agreed on the name, and it does not stop when the last reference is dropped. The
@@ -133,6 +134,28 @@ impl<A: Actor> Spawn<A> {
     /// still be spawned.
     pub fn unique(mut self) -> Self {
         self.options.unique = true;
+        self
+    }
+
+    /// Keeps the actor running without references, until it is stopped or its parent or its system ends.
+    ///
+    /// By default, an actor stops when its last reference is dropped. Use this for one that others look up by name, or that only
+    /// reacts to its own timers and streams.
+    ///
+    /// ```
+    /// # use casty::prelude::*;
+    /// # struct Prices;
+    /// # #[actor] impl Prices {}
+    /// # #[tokio::main(flavor = "current_thread")]
+    /// # async fn main() -> Result<(), BoxError> {
+    /// # let system = ActorSystem::new("shop");
+    /// let _ = system.spawn(Prices).named("prices").keep_running().await?;
+    /// assert!(system.lookup::<Prices>("prices").is_ok());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn keep_running(mut self) -> Self {
+        self.keeps_running = true;
         self
     }
 
@@ -218,12 +241,15 @@ impl<A: Actor> Spawn<A> {
     /// Creates the cell. Messages can be sent to it from now on, and wait until the actor starts.
     #[inline(never)]
     fn create_cell(self) -> Result<Unstarted<A>, SpawnError> {
-        let Self { source, capacity, overflow, options } = self;
+        let Self { source, capacity, overflow, keeps_running, options } = self;
         let (shared, runtime, attributes) = options.resolve()?;
         let instance = source.first_instance()?;
         let kind = ActorType::of(&shared, TypeId::of::<A>(), A::NAME);
         let local = Cell::first(kind, attributes, shared.directory().number(), Mailbox::new(capacity, overflow));
         let cell: Arc<dyn AnyCell> = Arc::clone(local.cell()) as _;
+        if keeps_running {
+            cell.keep_running();
+        }
         register(&cell)?;
         let unstarted = Unstarted { runtime, local, instance: Some(instance) };
         if add_to_family(cell) { Ok(unstarted) } else { Err(SpawnError::ParentEnded) }

@@ -25,7 +25,7 @@ use super::{
 };
 
 /// A reference to an actor. Cloning it is cheap. When the last reference is dropped, the actor handles its queued messages
-/// and stops.
+/// and stops, unless it was spawned with [`keep_running`](super::Spawn::keep_running).
 ///
 /// It dereferences to the actor's handle, which has a method for each handler.
 ///
@@ -44,7 +44,7 @@ use super::{
 ///   sent.
 /// - `stop`, `drain`, `stopped`, watching and links ([`Ctx::link`](super::Ctx::link)) work as for a local actor. If a node
 ///   is lost, its actors count as stopped.
-#[must_use = "the actor stops when the last reference to it is dropped"]
+#[must_use = "the actor stops when the last reference to it is dropped, unless it was spawned with `keep_running`"]
 pub struct ActorRef<A: Actor>(A::Handle<ActorTarget<A>>);
 
 impl<A: Actor> ActorRef<A> {

@@ -46,7 +46,7 @@ pub struct Env {
     /// In a test cluster: the number of turns that its regions have made.
     turns: OnceLock<watch::Sender<u64>>,
     is_test_kit: AtomicBool,
-    /// The types of actors that were warned of a difference to entities, each with the method of `Ctx`.
+    /// The types of actors that have caused a one-time warning, each with the method that it concerns.
     warned: Mutex<Vec<(&'static str, &'static str)>>,
     pub(crate) stop_queue: StopQueue,
 }

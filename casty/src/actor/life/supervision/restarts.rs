@@ -64,17 +64,20 @@ pub(in crate::actor) struct Factory<A> {
 /// The recent restarts of an actor, and their limit.
 pub(in crate::actor) struct Attempts {
     restarts: Restarts,
+    /// Whether the spawn has set the limit.
+    has_policy: bool,
     /// The times of the restarts within the window. There are at most `max`.
     recent: VecDeque<Instant>,
 }
 
 impl<A: Actor> Factory<A> {
     pub(in crate::actor) fn new(make: Box<dyn FnMut() -> A + Send>) -> Self {
-        Self { make, attempts: Attempts { restarts: Restarts::default(), recent: VecDeque::new() } }
+        Self { make, attempts: Attempts { restarts: Restarts::default(), has_policy: false, recent: VecDeque::new() } }
     }
 
     pub(in crate::actor) fn set_restarts(&mut self, restarts: Restarts) {
         self.attempts.restarts = restarts;
+        self.attempts.has_policy = true;
     }
 
     /// Returns a new instance. This runs the user's code, which may panic.
@@ -96,6 +99,10 @@ impl Attempts {
         let delay = Backoff::nth(first, longest, self.recent.len() as u32).next_delay(&mut ThreadRng);
         self.recent.push_back(now);
         Some(delay)
+    }
+
+    pub(in crate::actor) fn has_policy(&self) -> bool {
+        self.has_policy
     }
 
     pub(in crate::actor) fn restarts(&self) -> Restarts {
