@@ -14,7 +14,8 @@ pub use crate::actor::generated::{
     WireValue, read_handler, write_handler,
 };
 pub use crate::actor::invocation::{
-    ErrByDebug, ErrByDisplay, ErrByName, ErrMasked, ErrText, ErrUnmasked, NoError, Replied, note_err,
+    DeferredErr, ErrByDebug, ErrByDisplay, ErrByName, ErrMasked, ErrText, ErrUnmasked, NoError, Replied, drop_err,
+    note_err,
 };
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,

@@ -16,7 +16,12 @@ pub(crate) struct LogThrottle {
 impl LogThrottle {
     /// Takes one or more events. If the first one may be logged, returns how many were left out before it.
     pub(crate) fn admit(&mut self, events: u64) -> Option<u64> {
-        if self.logged.is_some_and(|logged| logged.elapsed() < PERIOD) {
+        self.admit_each(PERIOD, events)
+    }
+
+    /// Like [`admit`](Self::admit), with another period.
+    pub(crate) fn admit_each(&mut self, period: Duration, events: u64) -> Option<u64> {
+        if self.logged.is_some_and(|logged| logged.elapsed() < period) {
             self.not_logged += events;
             return None;
         }

@@ -88,3 +88,18 @@ async fn asks_are_timed_only_if_this_is_enabled() {
     soon(worker.work(1)).await.unwrap();
     assert!(!values(&snapshotter).keys().any(|name| name.starts_with("casty_ask_seconds")));
 }
+
+#[tokio::test(start_paused = true)]
+async fn errors_without_a_caller_are_counted_but_not_as_failures() {
+    let (snapshotter, _guard) = recorder();
+    let system = ActorSystem::new("test");
+    let actor = system.spawn(crate::dropped_errors::Recorder).await.unwrap();
+    for _ in 0..3 {
+        actor.write(String::new()).send().await.unwrap();
+    }
+    soon(actor.write(String::new())).await.unwrap_err();
+
+    let values = values(&snapshotter);
+    assert_eq!(values["casty_actor_dropped_errors_total Recorder"], [3.0]);
+    assert_eq!(values["casty_actor_failures_total Recorder"], [0.0]);
+}

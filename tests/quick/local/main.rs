@@ -5,6 +5,7 @@
 mod children;
 mod cycles;
 mod deadlines;
+mod dropped_errors;
 mod ending;
 mod exporters;
 mod fairness;

@@ -123,22 +123,45 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
         } else {
             quote!(#casty::Replied(&reply).casty_error())
         };
-        // A reminder or a post has no caller who would see the error, and a flow must not undo a call that has returned one.
+        let message_type = handles::message_type(handler);
+        let text = quote! {
+            &|| match (&&#casty::ErrText(error)).casty_masked() {
+                ::core::option::Option::Some(masked) => masked,
+                ::core::option::Option::None => (&&&#casty::ErrText(error)).casty_text(),
+            }
+        };
+        // Many messages have no caller who would see the error, and a flow must not undo a call that has returned one.
         let note_err = (!types::is_primitive(reply_type)).then(|| {
             quote! {{
                 #[allow(unused_imports)]
                 use #casty::replies::*;
                 if let ::core::option::Option::Some(error) = #error {
-                    #casty::note_err(ctx, #retries, &|| match (&&#casty::ErrText(error)).casty_masked() {
-                        ::core::option::Option::Some(masked) => masked,
-                        ::core::option::Option::None => (&&&#casty::ErrText(error)).casty_text(),
-                    });
+                    let __text: &dyn ::core::ops::Fn() -> ::std::string::String = #text;
+                    if port.has_caller() {
+                        #casty::note_err(ctx, #retries, __text);
+                    } else {
+                        #casty::drop_err(ctx, #message_type, __text);
+                    }
                 }
             }}
         });
         let is_result = handler.needs_result.then(|| types::check("check_result", reply_type));
         let answer = match (&handler.deferred, handler.undo_on_err) {
-            (Some(Deferred { returned, .. }), _) => quote!(#returned::answer(#reply, port);),
+            (Some(Deferred { returned, .. }), _) => quote! {
+                let deferred = #reply;
+                if port.has_caller() {
+                    #returned::answer(deferred, port);
+                } else {
+                    let dropped = #casty::DeferredErr::new(ctx, #message_type);
+                    #returned::inspect(deferred, ::std::boxed::Box::new(move |reply: #reply_type| {
+                        #[allow(unused_imports)]
+                        use #casty::replies::*;
+                        if let ::core::option::Option::Some(error) = #error {
+                            dropped.note(#text);
+                        }
+                    }));
+                }
+            },
             (None, Some(_)) if !handler.is_result && !handler.needs_result => {
                 let access = handles::access(handler);
                 quote! {

@@ -8,7 +8,8 @@ use rand::RngExt;
 use serde::Serialize;
 
 use super::{Ctx, Home};
-use crate::actor::Actor;
+use crate::actor::system::dropped_errors::ErrorSource;
+use crate::actor::{Actor, ActorSystem};
 use crate::base::{CallContext, ThreadRng};
 use crate::ledger::{InvocationId, time_of};
 use crate::state::Value;
@@ -90,6 +91,34 @@ fn random_id() -> InvocationId {
 pub fn note_err<A: Actor>(ctx: &mut Ctx<A>, retries: bool, text: &dyn Fn() -> String) {
     if let Some(ledger) = ctx.ledger() {
         ledger.note_err(retries, text);
+    }
+}
+
+/// Takes the `Err` of the handler of a `message` that has no caller. Generated code calls it.
+#[doc(hidden)]
+#[cold]
+pub fn drop_err<A: Actor>(ctx: &Ctx<A>, message: &'static str, text: &dyn Fn() -> String) {
+    ctx.env().drop_error(ErrorSource { actor: A::NAME, name: ctx.name(), message }, text);
+}
+
+/// Takes the `Err` of a `Deferred` reply that has no caller. The error may come after the actor has stopped.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DeferredErr {
+    system: ActorSystem,
+    actor: &'static str,
+    name: Option<String>,
+    message: &'static str,
+}
+
+impl DeferredErr {
+    pub fn new<A: Actor>(ctx: &Ctx<A>, message: &'static str) -> Self {
+        Self { system: ctx.system(), actor: A::NAME, name: ctx.name().map(str::to_owned), message }
+    }
+
+    pub fn note(self, text: &dyn Fn() -> String) {
+        let source = ErrorSource { actor: self.actor, name: self.name.as_deref(), message: self.message };
+        self.system.env().drop_error(source, text);
     }
 }
 

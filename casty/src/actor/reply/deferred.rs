@@ -59,6 +59,8 @@ enum State<R: Send + 'static> {
     Replied(R),
     /// The handler has returned, and the caller waits.
     Waiting(Port<R>),
+    /// The handler has returned, and the message has no caller. The closure looks for an error in the reply.
+    Inspected(Box<dyn FnOnce(R) + Send>),
     /// The replier was dropped. If the handler has not returned yet, the caller gets this reason later.
     Dropped(Unanswered),
     /// The caller has its reply or an error.
@@ -88,7 +90,20 @@ impl<R: Send + 'static> Deferred<R> {
                 drop(state);
                 drop_because(reason, port);
             }
-            State::Waiting(_) | State::Done => {}
+            State::Waiting(_) | State::Inspected(_) | State::Done => {}
+        }
+    }
+
+    /// Like [`answer`](Self::answer), for a message without a caller.
+    pub(super) fn inspect(self, inspect: Box<dyn FnOnce(R) + Send>) {
+        let mut state = self.0.lock();
+        match std::mem::replace(&mut *state, State::Done) {
+            State::Empty => *state = State::Inspected(inspect),
+            State::Replied(reply) => {
+                drop(state);
+                inspect(reply);
+            }
+            State::Dropped(_) | State::Waiting(_) | State::Inspected(_) | State::Done => {}
         }
     }
 }
@@ -102,6 +117,10 @@ impl<R: Send + 'static> Replier<R> {
             State::Waiting(port) => {
                 drop(state);
                 port.reply(reply);
+            }
+            State::Inspected(inspect) => {
+                drop(state);
+                inspect(reply);
             }
             State::Replied(_) | State::Dropped(_) | State::Done => {}
         }

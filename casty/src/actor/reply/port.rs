@@ -37,6 +37,13 @@ impl<R: Send + 'static> Port<R> {
         Self(Kind::Slot(slot))
     }
 
+    /// Returns whether the message was an ask. The sender must already be split off.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_caller(&self) -> bool {
+        !matches!(self.0, Kind::None)
+    }
+
     /// Sends the reply.
     #[inline]
     pub fn reply(self, reply: R) {

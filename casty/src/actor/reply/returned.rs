@@ -34,6 +34,9 @@ pub trait Returned<const IS_DEFERRED: bool, const IS_RESULT: bool> {
     /// Passes the reply to its caller, now or later.
     fn answer(self, port: Port<Self::Reply>);
 
+    /// Passes a reply that has no caller to `inspect`, now or later.
+    fn inspect(self, inspect: Box<dyn FnOnce(Self::Reply) + Send>);
+
     /// [`Handles::outcome`](crate::actor::Handles::outcome).
     fn outcome(reply: Self::Reply) -> Result<Self::Ok, Self::Error>;
 }
@@ -45,6 +48,10 @@ impl<R: Send + 'static, const IS_RESULT: bool> Returned<false, IS_RESULT> for R 
 
     fn answer(self, port: Port<R>) {
         port.reply(self);
+    }
+
+    fn inspect(self, inspect: Box<dyn FnOnce(R) + Send>) {
+        inspect(self);
     }
 
     fn outcome(reply: R) -> Result<R, Infallible> {
@@ -61,6 +68,10 @@ impl<R: Send + 'static> Returned<true, false> for Deferred<R> {
         Self::answer(self, port);
     }
 
+    fn inspect(self, inspect: Box<dyn FnOnce(R) + Send>) {
+        Self::inspect(self, inspect);
+    }
+
     fn outcome(reply: R) -> Result<R, Infallible> {
         Ok(reply)
     }
@@ -73,6 +84,10 @@ impl<R: IntoOutcome + Send + 'static> Returned<true, true> for Deferred<R> {
 
     fn answer(self, port: Port<R>) {
         Self::answer(self, port);
+    }
+
+    fn inspect(self, inspect: Box<dyn FnOnce(R) + Send>) {
+        Self::inspect(self, inspect);
     }
 
     fn outcome(reply: R) -> Result<R::Ok, R::Error> {

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::dead_letters::DeadLetters;
+use super::dropped_errors::{DroppedErrors, ErrorSource};
 use super::provided::Provided;
 use super::stop_queue::StopQueue;
 use crate::actor::remote::{Entered, Exchange, Naming};
@@ -30,6 +31,7 @@ pub struct Env {
     time_asks: bool,
     sweeper: Arc<Sweeper>,
     dead_letters: DeadLetters,
+    dropped_errors: DroppedErrors,
     provided: Provided,
     /// The node that the system belongs to.
     exchange: OnceLock<Weak<dyn Exchange>>,
@@ -68,6 +70,7 @@ impl Env {
             time_asks,
             sweeper,
             dead_letters,
+            dropped_errors: DroppedErrors::default(),
             provided,
             exchange,
             naming,
@@ -220,6 +223,11 @@ impl Env {
     /// Returns the counters and the subscriptions for messages that were not handled.
     pub fn dead_letters(&self) -> &DeadLetters {
         &self.dead_letters
+    }
+
+    /// Counts and logs the error of a handler that has no caller.
+    pub(in crate::actor) fn drop_error(&self, source: ErrorSource<'_>, text: &dyn Fn() -> String) {
+        self.dropped_errors.record(&self.system, source, text);
     }
 
     #[inline]

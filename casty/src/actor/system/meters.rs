@@ -12,6 +12,7 @@ const HANDLED: &str = "casty_messages_handled_total";
 const DEPTH: &str = "casty_mailbox_depth";
 const FAILURES: &str = "casty_actor_failures_total";
 const RESTARTS: &str = "casty_actor_restarts_total";
+const DROPPED_ERRORS: &str = "casty_actor_dropped_errors_total";
 const DEAD_LETTERS: &str = "casty_dead_letters_total";
 const ASK: &str = "casty_ask_seconds";
 
@@ -57,6 +58,12 @@ pub(in crate::actor) fn dead_letters(system: &str, reason: &'static str) -> Coun
     // A system that runs only entities has this counter too, but no `Meters`.
     describe_counter(DEAD_LETTERS, "Messages that were not handled, by reason.");
     Counter::new(DEAD_LETTERS, &[("system", system.to_owned().into()), ("reason", reason.into())])
+}
+
+/// Returns the counter of the errors of one actor type that no caller receives.
+pub(super) fn dropped_errors(system: &str, actor: &'static str) -> Counter {
+    describe_counter(DROPPED_ERRORS, "Errors of handlers that no caller receives.");
+    Counter::new(DROPPED_ERRORS, &[("system", system.to_owned().into()), ("actor", actor.into())])
 }
 
 /// Records the duration of an ask, from its first poll to its end.

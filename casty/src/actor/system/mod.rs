@@ -5,6 +5,7 @@ pub(crate) mod blocking;
 pub(super) mod builder;
 pub(super) mod dead_letters;
 pub(super) mod directory;
+pub(super) mod dropped_errors;
 pub(super) mod env;
 pub(super) mod measured;
 pub(super) mod meters;

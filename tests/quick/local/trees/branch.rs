@@ -104,6 +104,7 @@ pub(super) enum Task {
     Nothing,
     Wait(Duration),
     DropChild,
+    Error,
     Panic,
 }
 
@@ -153,6 +154,7 @@ impl Branch {
             Task::Nothing => {}
             Task::Wait(time) => sleep(time).await,
             Task::DropChild => drop(self.children.pop()),
+            Task::Error => return Err("the handler fails".to_owned()),
             Task::Panic => resume_unwind(Box::new("the handler panics")),
         }
         Ok(())

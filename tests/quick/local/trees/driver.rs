@@ -5,6 +5,7 @@ use std::time::Duration;
 use casty::ShutdownReport;
 use casty::actor::DeadReason;
 use casty::prelude::*;
+use casty_tests::log::Log;
 use futures_util::FutureExt;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -25,6 +26,7 @@ const SETTLED: Duration = HANG.saturating_mul(2 * STEPS as u32);
 pub(super) struct FinishedRun {
     pub(super) seed: u64,
     pub(super) history: History,
+    pub(super) log: Log,
     pub(super) left_behind: u64,
     /// `None` if the run has dropped its references instead of shutting down.
     pub(super) report: Option<ShutdownReport>,
@@ -43,12 +45,14 @@ pub(super) fn is_gentle(seed: u64) -> bool {
 
 pub(super) fn run(seed: u64) -> FinishedRun {
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let log = Log::default();
+    let _recording = log.record();
     runtime.block_on(async {
         let mut driver = Driver::start(seed).await;
         for _ in 0..STEPS {
             driver.step().await;
         }
-        driver.finish().await
+        driver.finish(log).await
     })
 }
 
@@ -81,7 +85,8 @@ impl Driver {
             30..33 if is_rough => self.call(branch, Task::Wait(HANG)),
             33..36 => self.call(branch, Task::DropChild),
             36..50 => self.call(branch, Task::Wait(Duration::from_millis(20))),
-            50..70 => self.call(branch, Task::Nothing),
+            50..53 => self.call(branch, Task::Error),
+            53..70 => self.call(branch, Task::Nothing),
             _ => {
                 drop(branch);
                 sleep(Duration::from_millis(self.rng.random_range(1..30))).await;
@@ -119,6 +124,9 @@ impl Driver {
         let number = journal.lock().accepted;
         journal.lock().accepted += 1;
         if self.rng.random_bool(0.5) {
+            if matches!(task, Task::Error) {
+                journal.lock().sent_errors.push(number);
+            }
             return branch.work(number, task).send().now_or_never().unwrap().unwrap();
         }
 
@@ -131,13 +139,13 @@ impl Driver {
         tokio::spawn(ask);
     }
 
-    async fn finish(mut self) -> FinishedRun {
+    async fn finish(mut self, log: Log) -> FinishedRun {
         let report = if self.rng.random_bool(0.5) { Some(self.system.shutdown().await) } else { None };
         self.roots.clear();
         sleep(SETTLED).await;
 
         let history = std::mem::take(&mut *self.nursery.journal.lock());
         let left_behind = self.system.dead_letters().count(DeadReason::LeftBehind);
-        FinishedRun { seed: self.seed, history, left_behind, report }
+        FinishedRun { seed: self.seed, history, log, left_behind, report }
     }
 }

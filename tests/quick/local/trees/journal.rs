@@ -27,6 +27,8 @@ pub(super) struct History {
     pub(super) accepted: u64,
     /// The numbers of the messages whose handlers have started.
     pub(super) handled: Vec<u64>,
+    /// The numbers of the sent messages whose handlers return an error.
+    pub(super) sent_errors: Vec<u64>,
     pub(super) asks: usize,
     /// For each ask that has ended, whether it got a reply.
     pub(super) answers: Vec<bool>,

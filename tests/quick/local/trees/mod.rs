@@ -91,3 +91,11 @@ fn a_reference_from_the_first_on_start_works_although_the_spawner_has_dropped_it
         }
     }
 }
+
+#[test]
+fn the_log_has_an_error_if_and_only_if_no_caller_receives_it() {
+    for FinishedRun { seed, history, log, .. } in runs() {
+        let is_dropped = history.sent_errors.iter().any(|number| history.handled.contains(number));
+        assert_eq!(!log.lines_with("the handler fails").is_empty(), is_dropped, "seed {seed}");
+    }
+}
