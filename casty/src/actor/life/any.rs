@@ -31,8 +31,8 @@ pub(super) trait AnyRunner: Send {
 
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
     fn attempts(&mut self) -> Option<&mut Attempts>;
-    /// Creates another instance. Returns `None` if the actor was spawned by value.
-    fn make(&mut self) -> Option<Result<(), Failure>>;
+    /// Creates an instance, unless there is one.
+    fn make(&mut self) -> Result<(), Failure>;
     /// Runs `on_start`, if the actor has one.
     fn started(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_stop`, if the actor has one.
@@ -88,9 +88,11 @@ impl<A: Actor> AnyRunner for Runner<A> {
         self.factory.as_mut().map(|factory| &mut factory.attempts)
     }
 
-    fn make(&mut self) -> Option<Result<(), Failure>> {
-        let factory = self.factory.as_mut()?;
-        Some(caught(|| factory.make()).map(|actor| self.actor = Some(actor)))
+    fn make(&mut self) -> Result<(), Failure> {
+        if let (None, Some(factory)) = (&self.actor, &mut self.factory) {
+            self.actor = Some(caught(|| factory.make())?);
+        }
+        Ok(())
     }
 
     fn started(&mut self) -> BoxFuture<'_, Result<(), Failure>> {

@@ -68,6 +68,8 @@ pub(super) enum LifeEvent {
 pub(super) enum LifeAction {
     HandleMessages,
     CallOnError(Failure),
+    /// Checks whether the first start may be tried again.
+    PlanStartRetry(Failure),
     /// Checks the limit of restarts, and the parent's strategy.
     PlanRestart(Failure),
     /// Ends the instance, and waits for the delay.
@@ -96,7 +98,10 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
     match (phase, event) {
         (Starting | Restarting, MayStart(halt)) => (phase, StartInstance(halt)),
         (Starting | Restarting, Started) => (Running, HandleMessages),
-        (Starting, StartFailed(failure)) => (Stopping, GiveUpStart(failure)),
+        (Starting | Restarting, RestartAllowed(delay)) => (phase, PrepareRestart(delay)),
+
+        (Starting, StartFailed(failure)) => (Starting, PlanStartRetry(failure)),
+        (Starting, RestartLimitReached(failure)) => (Stopping, GiveUpStart(failure)),
 
         (Running, Failed(failure)) => (Running, CallOnError(failure)),
         (Running, Decided(Directive::Resume, _)) => (Running, HandleMessages),
@@ -105,7 +110,6 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
         (Running, Decided(Directive::Escalate, failure)) => (Stopping, Escalate(failure)),
         (Running, MailboxClosed) => (Draining, Drain),
 
-        (Restarting, RestartAllowed(delay)) => (Restarting, PrepareRestart(delay)),
         (Restarting, GroupRestartAllowed(delay)) => (Restarting, RequestGroupRestart(delay)),
         (Restarting, RestartLimitReached(failure)) => (Stopping, Escalate(failure)),
         (Running | Restarting, Halted(halt)) => (Restarting, JoinGroupRestart(halt)),
@@ -167,10 +171,23 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_first_start_does_not_escalate() {
-        assert_eq!(
-            steps(LifePhase::Starting, vec![StartFailed(failure()), Stopped]),
-            ["Stopping GiveUpStart", "Ended EndTask"]
-        );
+    fn a_failed_first_start_is_retried_alone_and_does_not_escalate() {
+        let events = vec![
+            StartFailed(failure()),
+            RestartAllowed(Duration::ZERO),
+            MayStart(None),
+            StartFailed(failure()),
+            RestartLimitReached(failure()),
+            Stopped,
+        ];
+        let expected = [
+            "Starting PlanStartRetry",
+            "Starting PrepareRestart",
+            "Starting StartInstance",
+            "Starting PlanStartRetry",
+            "Stopping GiveUpStart",
+            "Ended EndTask",
+        ];
+        assert_eq!(steps(LifePhase::Starting, events), expected);
     }
 }

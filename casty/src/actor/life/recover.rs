@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::AnyRunner;
 use super::cell::AnyCell;
 use super::phase::{self, LifeAction, LifeEvent, LifePhase};
-use super::supervision::Halt;
+use super::supervision::{Attempts, Halt};
 use super::watch::{Signal, StopReason};
 use crate::actor::{Directive, Failure, Strategy};
 use crate::base::{label, line};
@@ -28,6 +28,7 @@ pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut even
             event = match action {
                 LifeAction::HandleMessages => return true,
                 LifeAction::CallOnError(failure) => call_on_error(runner, failure),
+                LifeAction::PlanStartRetry(failure) => plan_start_retry(runner, failure),
                 LifeAction::PlanRestart(failure) => plan_restart(runner, failure),
                 LifeAction::PrepareRestart(delay) => prepare_restart(runner, delay).await,
                 LifeAction::RequestGroupRestart(delay) => request_group_restart(runner.cell(), delay).await,
@@ -61,6 +62,23 @@ fn call_on_error(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
         "{what}"
     );
     LifeEvent::Decided(directive, failure)
+}
+
+fn plan_start_retry(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
+    let Some(delay) = runner.attempts().and_then(Attempts::next_start) else {
+        return LifeEvent::RestartLimitReached(failure);
+    };
+
+    tracing::warn!(
+        target: "casty::actor::life::recover",
+        actor = %label(&runner.cell().address()),
+        failure = %line(&failure),
+        after = ?delay,
+        "the actor has failed to start, and tries again"
+    );
+    // The instance has not started, so its `on_stop` does not run.
+    drop_instance(runner);
+    LifeEvent::RestartAllowed(delay)
 }
 
 fn plan_restart(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
@@ -132,8 +150,7 @@ async fn join_group_restart(runner: &mut dyn AnyRunner, mut halt: Halt) -> LifeE
 }
 
 async fn start_first_instance(runner: &mut dyn AnyRunner) -> LifeEvent {
-    let started = runner.started().await;
-    if let Err(failure) = started {
+    if let Err((_, failure)) = start_instance(runner).await {
         return LifeEvent::StartFailed(failure);
     }
 
@@ -141,24 +158,24 @@ async fn start_first_instance(runner: &mut dyn AnyRunner) -> LifeEvent {
     LifeEvent::Started
 }
 
-/// Creates an instance, and runs its `on_start`. A group restart continues when `halt` is dropped.
+/// Starts the next instance. A group restart continues when `halt` is dropped.
 async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> LifeEvent {
     let _awaited = match (&halt, runner.cell().family()) {
         (Some(_), Some(family)) => family.restart_awaits(runner.cell()),
         _ => None,
     };
 
-    match runner.make() {
-        Some(Ok(())) => {}
-        Some(Err(failure)) => return restart_failed(runner.cell(), "the closure of `spawn_with` panicked", failure),
-        None => return LifeEvent::MustStop(StopReason::Stopped),
-    }
-    let started = runner.started().await;
-    if let Err(failure) = started {
+    if let Err((what, failure)) = start_instance(runner).await {
         // The instance has not started, so its `on_stop` does not run.
         drop_instance(runner);
         end_instance(runner).await;
-        return restart_failed(runner.cell(), "on_start failed", failure);
+        tracing::error!(
+            target: "casty::actor::life::recover",
+            actor = %label(&runner.cell().address()),
+            failure = %line(&failure),
+            "{what} while the actor restarted"
+        );
+        return LifeEvent::StartFailed(failure);
     }
 
     runner.cell().kind.meters.restarts.increment(1);
@@ -166,14 +183,10 @@ async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> Lif
     LifeEvent::Started
 }
 
-fn restart_failed(cell: &dyn AnyCell, what: &str, failure: Failure) -> LifeEvent {
-    tracing::error!(
-        target: "casty::actor::life::recover",
-        actor = %label(&cell.address()),
-        failure = %line(&failure),
-        "{what} while the actor restarted"
-    );
-    LifeEvent::StartFailed(failure)
+/// Creates an instance unless the spawn has done that, and runs its `on_start`. An error says which of the two has failed.
+async fn start_instance(runner: &mut dyn AnyRunner) -> Result<(), (&'static str, Failure)> {
+    runner.make().map_err(|failure| ("the closure of `spawn_with` panicked", failure))?;
+    runner.started().await.map_err(|failure| ("on_start failed", failure))
 }
 
 async fn give_up_start(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {

@@ -114,6 +114,14 @@ impl<A: Actor> Spawn<A> {
     /// Makes the actor a worker of a pool.
     pub(in crate::actor) fn in_pool(mut self, place: Place) -> Self {
         self.options.place = Some(Box::new(place));
+        // The pool replaces a worker that cannot start.
+        self.without_start_retries()
+    }
+
+    fn without_start_retries(mut self) -> Self {
+        if let Source::Factory(factory) = &mut self.source {
+            factory.forbid_start_retries();
+        }
         self
     }
 
@@ -190,6 +198,10 @@ impl<A: Actor> Spawn<A> {
 
     /// Limits how often and how fast the actor restarts after failures. This has no effect on an actor that was spawned by
     /// value, because it cannot restart.
+    ///
+    /// With this option, a failed first start is retried too, at most as often as the limit allows restarts, and without restarting
+    /// siblings. If all attempts fail, the actor ends with [`StopReason::StartFailed`], and its parent keeps running.
+    /// [`started`](Self::started) returns the first error instead.
     pub fn restarts(mut self, restarts: Restarts) -> Self {
         if let Source::Factory(factory) = &mut self.source {
             factory.set_restarts(restarts);
@@ -226,7 +238,7 @@ impl<A: Actor> Spawn<A> {
     ///
     /// Returns [`SpawnError::StartFailed`] if `on_start` fails or panics, and otherwise the errors of a spawn.
     pub async fn started(self) -> Result<ActorRef<A>, SpawnError> {
-        let actor = self.await?;
+        let actor = self.without_start_retries().await?;
         if let ActorTarget::Local(local) = actor.target() {
             wait_for_start(&**local.cell()).await?;
         }

@@ -7,6 +7,9 @@ mod journal;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use casty::StopReason;
+
+use self::branch::RESTARTS;
 use self::driver::{FinishedRun, run};
 
 const SEEDS: u64 = 150;
@@ -98,4 +101,19 @@ fn the_log_has_an_error_if_and_only_if_no_caller_receives_it() {
         let is_dropped = history.sent_errors.iter().any(|number| history.handled.contains(number));
         assert_eq!(!log.lines_with("the handler fails").is_empty(), is_dropped, "seed {seed}");
     }
+}
+
+#[test]
+fn a_first_start_is_retried_up_to_the_limit_if_and_only_if_the_spawn_has_set_one() {
+    let mut given_up = 0;
+    for FinishedRun { seed, history, .. } in runs() {
+        for (at, actor) in history.actors.iter().enumerate() {
+            if matches!(actor.ends[..], [StopReason::StartFailed(_)]) {
+                let retries = if actor.plan.has_restart_policy { RESTARTS as usize } else { 0 };
+                assert_eq!(history.instances_of(at).count(), 1 + retries, "seed {seed}: {actor:?}");
+                given_up += retries;
+            }
+        }
+    }
+    assert!(given_up > 0);
 }

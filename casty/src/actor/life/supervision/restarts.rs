@@ -66,18 +66,27 @@ pub(in crate::actor) struct Attempts {
     restarts: Restarts,
     /// Whether the spawn has set the limit.
     has_policy: bool,
+    /// How often the first start was retried. `None` if it must not be.
+    start_retries: Option<u32>,
     /// The times of the restarts within the window. There are at most `max`.
     recent: VecDeque<Instant>,
 }
 
 impl<A: Actor> Factory<A> {
     pub(in crate::actor) fn new(make: Box<dyn FnMut() -> A + Send>) -> Self {
-        Self { make, attempts: Attempts { restarts: Restarts::default(), has_policy: false, recent: VecDeque::new() } }
+        let attempts =
+            Attempts { restarts: Restarts::default(), has_policy: false, start_retries: None, recent: VecDeque::new() };
+        Self { make, attempts }
     }
 
     pub(in crate::actor) fn set_restarts(&mut self, restarts: Restarts) {
         self.attempts.restarts = restarts;
         self.attempts.has_policy = true;
+        self.attempts.start_retries = Some(0);
+    }
+
+    pub(in crate::actor) fn forbid_start_retries(&mut self) {
+        self.attempts.start_retries = None;
     }
 
     /// Returns a new instance. This runs the user's code, which may panic.
@@ -98,6 +107,19 @@ impl Attempts {
         }
         let delay = Backoff::nth(first, longest, self.recent.len() as u32).next_delay(&mut ThreadRng);
         self.recent.push_back(now);
+        Some(delay)
+    }
+
+    /// Returns the delay before the first start is tried again, or `None` if it must not be. The limit has no window here, so that an
+    /// actor that can never start ends even if its delays are long.
+    pub(in crate::actor) fn next_start(&mut self) -> Option<Duration> {
+        let Restarts { max, first, longest, .. } = self.restarts;
+        let retries = self.start_retries.as_mut()?;
+        if *retries >= max {
+            return None;
+        }
+        let delay = Backoff::nth(first, longest, *retries).next_delay(&mut ThreadRng);
+        *retries += 1;
         Some(delay)
     }
 
