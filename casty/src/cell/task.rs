@@ -901,6 +901,7 @@ impl CellTask {
         let _ = catch_unwind(AssertUnwindSafe(|| drop(instance)));
         // The region has counted the cells that it stopped. After the report, it stops this one without counting it.
         if recorded.is_err() && shared.progress.incarnation().is_some() {
+            shared.env.count_failure();
             host.lost_on_stop();
         }
         host.report(Report::Gone);

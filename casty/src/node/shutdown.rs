@@ -76,6 +76,7 @@ impl Node {
 
     /// Stops the node. `actors` stops its actors. If it should stop at once, other nodes elect their leaders afterwards.
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
+        let failed_before = self.inner.core.env().failures();
         if !at_once {
             self.inner.archiving.before_stop().await;
         }
@@ -95,7 +96,7 @@ impl Node {
             self.inner.core.router().open_sends().earlier_ones_ended(deadline).await;
         }
         let time_left = deadline.duration_since(Instant::now());
-        let report = actors.await;
+        let mut report = actors.await;
         self.inner.core.router().begin_to_close(&NotReady::ShutDown.to_string());
         let _ended = match &drain {
             Some(drain) => {
@@ -116,6 +117,9 @@ impl Node {
         // The task that records the end of the incarnation may have been aborted a line above.
         self.inner.record_end().await;
         self.inner.core.stores().close().await;
+
+        // Entities stop before and after the other actors.
+        report.failed = self.inner.core.env().failures() - failed_before;
         report
     }
 }

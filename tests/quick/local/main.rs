@@ -14,6 +14,7 @@ mod idle;
 mod instruments;
 mod lifecycle_rings;
 mod lifetime;
+mod losses;
 mod namespaces;
 mod node_instruments;
 mod order;

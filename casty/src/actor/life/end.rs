@@ -93,6 +93,10 @@ impl<A: Actor> Drop for End<A> {
             None if self.normal => Ending::Stopped,
             None => Ending::Aborted,
         };
+        // The destructor of the actor has panicked.
+        if std::thread::panicking() {
+            cell.shared().env().count_failure();
+        }
         let _notify = NotifyOnDrop(&*cell, ending);
         self.count_handled();
         self.drop_remaining();

@@ -48,8 +48,9 @@ pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut even
 
 fn call_on_error(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
     runner.cell().kind.meters.failures.increment(1);
+    runner.cell().shared().env().count_failure();
     let directive = runner.failed(&failure).unwrap_or_else(|panic| {
-        log_panic(runner.cell(), "on_error", &panic);
+        report_panic(runner.cell(), "on_error", &panic);
         Directive::Stop
     });
 
@@ -284,7 +285,7 @@ async fn next_halt(cell: &dyn AnyCell) -> Option<Halt> {
 async fn end_instance(runner: &mut dyn AnyRunner) {
     stop_instance(runner).await;
     if let Err(failure) = runner.renew() {
-        log_panic(runner.cell(), "a destructor", &failure);
+        report_panic(runner.cell(), "a destructor", &failure);
     }
 }
 
@@ -294,7 +295,7 @@ async fn stop_instance(runner: &mut dyn AnyRunner) {
 
     let stopped = runner.stopped().await;
     if let Err(failure) = stopped {
-        log_panic(runner.cell(), "on_stop", &failure);
+        report_panic(runner.cell(), "on_stop", &failure);
     }
     drop_instance(runner);
 
@@ -304,7 +305,7 @@ async fn stop_instance(runner: &mut dyn AnyRunner) {
 
 fn drop_instance(runner: &mut dyn AnyRunner) {
     if let Err(failure) = runner.drop_instance() {
-        log_panic(runner.cell(), "its destructor", &failure);
+        report_panic(runner.cell(), "its destructor", &failure);
     }
 }
 
@@ -325,7 +326,8 @@ async fn unless_stopped<F: Future>(cell: &dyn AnyCell, future: F) -> Option<F::O
     .await
 }
 
-fn log_panic(cell: &dyn AnyCell, place: &str, failure: &Failure) {
+fn report_panic(cell: &dyn AnyCell, place: &str, failure: &Failure) {
+    cell.shared().env().count_failure();
     tracing::error!(
         target: "casty::actor::life::recover",
         actor = %label(&cell.address()),

@@ -1,7 +1,7 @@
 //! The data that all references of one system share.
 
 use std::any::Any;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -32,6 +32,8 @@ pub struct Env {
     sweeper: Arc<Sweeper>,
     dead_letters: DeadLetters,
     dropped_errors: DroppedErrors,
+    /// The number of failures so far, from which a shutdown computes its own.
+    failures: AtomicUsize,
     provided: Provided,
     /// The node that the system belongs to.
     exchange: OnceLock<Weak<dyn Exchange>>,
@@ -71,6 +73,7 @@ impl Env {
             sweeper,
             dead_letters,
             dropped_errors: DroppedErrors::default(),
+            failures: AtomicUsize::new(0),
             provided,
             exchange,
             naming,
@@ -223,6 +226,15 @@ impl Env {
     /// Returns the counters and the subscriptions for messages that were not handled.
     pub fn dead_letters(&self) -> &DeadLetters {
         &self.dead_letters
+    }
+
+    /// Counts a failure for [`ShutdownReport::failed`](crate::actor::ShutdownReport::failed).
+    pub(crate) fn count_failure(&self) {
+        self.failures.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) fn failures(&self) -> usize {
+        self.failures.load(Ordering::Relaxed)
     }
 
     /// Counts and logs the error of a handler that has no caller.

@@ -90,6 +90,7 @@ impl Shutdown {
     pub(in crate::actor) async fn run(&self, shared: &Shared) -> ShutdownReport {
         let directory = shared.directory();
         let before = shared.env().dead_letters().total();
+        let failed_before = shared.env().failures();
         directory.admit(Admission::Children);
         let (mut next, mut report) = (Some(0), ShutdownReport::default());
         while let Some(phase) = next.and_then(|from| next_phase(directory, from)) {
@@ -98,6 +99,7 @@ impl Shutdown {
         }
         directory.admit(Admission::Closed);
         report.dead_letters = shared.env().dead_letters().total() - before;
+        report.failed = shared.env().failures() - failed_before;
         report
     }
 
@@ -162,11 +164,13 @@ pub struct ShutdownReport {
     pub aborted: usize,
     /// How many actors still block their threads. The shutdown did not wait for them.
     pub stuck: usize,
+    /// How often an actor failed during the shutdown, for example because a handler or `on_stop` panicked.
+    pub failed: usize,
 }
 
 impl ShutdownReport {
-    /// Returns whether every actor stopped by itself and in time, and no message went to dead letters. Futures that an actor
-    /// runs with `pipe_to_self` stop with the actor and are not counted.
+    /// Returns whether every actor stopped by itself, in time and without a failure, and no message went to dead letters.
+    /// Futures that an actor runs with `pipe_to_self` stop with the actor and are not counted.
     pub fn is_clean(&self) -> bool {
         *self == Self::default()
     }

@@ -25,7 +25,7 @@ pub(super) struct BranchPlan {
     pub(super) has_restart_policy: bool,
     /// For each of the first instances, whether its `on_start` fails.
     failing_starts: Vec<bool>,
-    panics_in_on_stop: bool,
+    pub(super) panics_in_on_stop: bool,
 }
 
 impl BranchPlan {

@@ -1,5 +1,6 @@
 //! Takes the random steps of one run.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use casty::ShutdownReport;
@@ -30,6 +31,8 @@ pub(super) struct FinishedRun {
     pub(super) left_behind: u64,
     /// `None` if the run has dropped its references instead of shutting down.
     pub(super) report: Option<ShutdownReport>,
+    /// The steps between the start and the end of the shutdown.
+    pub(super) shutdown_steps: Range<u64>,
 }
 
 impl FinishedRun {
@@ -140,12 +143,15 @@ impl Driver {
     }
 
     async fn finish(mut self, log: Log) -> FinishedRun {
+        let first_step = self.nursery.journal.lock().next_step();
         let report = if self.rng.random_bool(0.5) { Some(self.system.shutdown().await) } else { None };
+        let shutdown_steps = first_step..self.nursery.journal.lock().next_step();
+
         self.roots.clear();
         sleep(SETTLED).await;
 
         let history = std::mem::take(&mut *self.nursery.journal.lock());
         let left_behind = self.system.dead_letters().count(DeadReason::LeftBehind);
-        FinishedRun { seed: self.seed, history, log, left_behind, report }
+        FinishedRun { seed: self.seed, history, log, left_behind, report, shutdown_steps }
     }
 }

@@ -117,3 +117,18 @@ fn a_first_start_is_retried_up_to_the_limit_if_and_only_if_the_spawn_has_set_one
     }
     assert!(given_up > 0);
 }
+
+#[test]
+fn a_shutdown_is_not_clean_if_an_on_stop_panics() {
+    let mut panics = 0;
+    for FinishedRun { seed, history, report, shutdown_steps, .. } in runs() {
+        for instance in &history.instances {
+            let stops_in_shutdown = instance.stops.iter().any(|step| shutdown_steps.contains(step));
+            if stops_in_shutdown && history.actors[instance.actor].plan.panics_in_on_stop {
+                assert!(report.is_some_and(|report| !report.is_clean()), "seed {seed}: {instance:?}");
+                panics += 1;
+            }
+        }
+    }
+    assert!(panics > 0);
+}
