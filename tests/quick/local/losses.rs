@@ -1,8 +1,12 @@
 //! Tests that a drain finishes what it has accepted, and that a shutdown reports what it has lost.
 
 use std::panic::resume_unwind;
+use std::time::Duration;
 
 use casty::prelude::*;
+use casty::{Deferred, Shutdown};
+use casty_tests::log::Log;
+use tokio::time::{Instant, sleep};
 
 use crate::support::{Worker, diary, soon};
 
@@ -47,4 +51,71 @@ async fn a_shutdown_counts_the_panics_of_on_stop_destructors_and_last_messages()
     };
     let (report, ()) = tokio::join!(system.shutdown(), release);
     assert_eq!((report.failed, report.dead_letters, report.is_clean()), (3, 0, false));
+}
+
+const SHORT: Duration = Duration::from_millis(200);
+const LONG_POLL: Duration = Duration::from_secs(4);
+
+struct Pages;
+
+#[actor]
+impl Pages {
+    #[message]
+    fn load(&mut self, takes: Duration, ctx: &mut Ctx<Self>) -> Deferred<()> {
+        ctx.reply_later(sleep(takes))
+    }
+
+    #[message]
+    fn ping(&self) {}
+}
+
+/// Ends an actor that owes one reply. Returns the answer, the time that it took, and the result of `end`.
+async fn end_while_owing<T>(
+    takes: Duration,
+    end: impl AsyncFnOnce(&ActorSystem, &ActorRef<Pages>) -> T,
+) -> (Result<(), AskError>, Duration, T) {
+    let system = ActorSystem::new("test");
+    let pages = system.spawn(Pages).await.unwrap();
+    let began = Instant::now();
+
+    let ask = async { (pages.load(takes).await, began.elapsed()) };
+    let end = async {
+        pages.ping().await.unwrap();
+        end(&system, &pages).await
+    };
+    let ((answer, took), ended) = tokio::join!(ask, end);
+    (answer, took, ended)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drain_waits_one_second_for_its_replies_and_then_warns() {
+    let log = Log::default();
+    let _recording = log.record();
+    assert_eq!(end_while_owing(SHORT, async |_, pages| pages.drain()).await, (Ok(()), SHORT, ()));
+    assert!(log.lines_with("reply_later").is_empty());
+
+    let (answer, took, ()) = end_while_owing(LONG_POLL, async |_, pages| pages.drain()).await;
+    assert_eq!((answer, took), (Err(AskError::Stopped), Duration::from_secs(1)));
+    assert_eq!(log.lines_with("reply_later").len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_cuts_the_wait_for_replies_short() {
+    let drain_then_stop = async |_: &ActorSystem, pages: &ActorRef<Pages>| {
+        pages.drain();
+        sleep(SHORT).await;
+        pages.stop();
+    };
+    assert_eq!(end_while_owing(LONG_POLL, drain_then_stop).await, (Err(AskError::Stopped), SHORT, ()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_that_drops_a_reply_is_not_clean_and_not_late() {
+    let (answer, _, report) = end_while_owing(SHORT, async |system, _| system.shutdown().await).await;
+    assert_eq!((answer, report.is_clean()), (Ok(()), true));
+
+    for how in [Shutdown::new(), Shutdown::new().drain_within(SHORT), Shutdown::new().reject()] {
+        let (answer, _, report) = end_while_owing(LONG_POLL, async |system, _| system.shutdown_with(&how).await).await;
+        assert_eq!((answer, report.failed, report.late), (Err(AskError::Stopped), 1, 0), "{how:?}");
+    }
 }

@@ -40,6 +40,8 @@ pub(super) struct Attached {
     /// Futures whose output goes to the actor. Finished futures are removed when another one is added.
     futures: JoinSet<()>,
     pub(super) has_run_futures: bool,
+    /// The futures of `reply_later`, for which a drain waits.
+    replies: Option<JoinSet<()>>,
     /// `None` if the actor is no entity.
     entity: Option<Arc<dyn Owner>>,
     /// Tests that wait until the actor has nothing to do.
@@ -152,6 +154,7 @@ impl Attached {
             watched: StableMap::default(),
             futures: JoinSet::new(),
             has_run_futures: false,
+            replies: None,
             entity: ledger.map(Ledger::owner),
             #[cfg(feature = "testkit")]
             when_idle: Vec::new(),
@@ -166,7 +169,7 @@ impl Attached {
     /// Runs a future that belongs to the actor.
     pub(super) fn run(&mut self, mut future: BoxFuture<'static, ()>) -> AbortHandle {
         self.has_run_futures = true;
-        self.remove_finished();
+        remove_finished(&mut self.futures);
         if let Some(entity) = self.entity.clone() {
             // The next instance may already run while this one waits to be dropped.
             future = Box::pin(poll_fn(
@@ -176,15 +179,35 @@ impl Attached {
         self.futures.spawn(future)
     }
 
-    /// Returns whether a future of the actor is running.
-    pub(super) fn is_busy(&mut self) -> bool {
-        self.remove_finished();
-        !self.futures.is_empty()
+    /// Runs a future that ends with a reply.
+    pub(super) fn run_reply(&mut self, future: BoxFuture<'static, ()>) {
+        // An entity doesn't drain, and has to know of all its futures.
+        if self.entity.is_some() {
+            self.run(future);
+            return;
+        }
+
+        let replies = self.replies.get_or_insert_default();
+        remove_finished(replies);
+        replies.spawn(future);
     }
 
-    fn remove_finished(&mut self) {
-        while self.futures.try_join_next().is_some() {}
+    /// Returns the futures of the replies that are still owed, if there are any.
+    pub(super) fn take_owed_replies(&mut self) -> Option<JoinSet<()>> {
+        let mut replies = self.replies.take()?;
+        remove_finished(&mut replies);
+        if replies.is_empty() { None } else { Some(replies) }
     }
+
+    /// Returns whether a future of the actor is running.
+    pub(super) fn is_busy(&mut self) -> bool {
+        remove_finished(&mut self.futures);
+        !self.futures.is_empty()
+    }
+}
+
+fn remove_finished(futures: &mut JoinSet<()>) {
+    while futures.try_join_next().is_some() {}
 }
 
 impl Drop for Attached {

@@ -140,13 +140,13 @@ impl<A: Actor> Ctx<A> {
     /// [`Deferred`], and the actor handles other messages in the meantime.
     ///
     /// If the future panics, the caller gets `AskError::Failed`. The future is dropped when the actor stops or restarts, and the caller
-    /// then gets `AskError::Stopped`.
+    /// then gets `AskError::Stopped`. An actor that drains first waits up to one second for its replies.
     pub fn reply_later<F>(&mut self, future: F) -> Deferred<F::Output>
     where
         F: Future<Output: Send> + Send + 'static,
     {
         let (replier, deferred) = Deferred::channel();
-        self.extras().run(future.map(|reply| replier.reply(reply)).boxed());
+        self.extras().run_reply(future.map(|reply| replier.reply(reply)).boxed());
         deferred
     }
 

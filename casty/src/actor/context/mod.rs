@@ -20,6 +20,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
+use tokio::task::JoinSet;
+
 pub(crate) use self::deleting::Existence;
 use self::extras::Extras;
 pub use self::undo::Undo;
@@ -262,6 +264,11 @@ impl<A: Actor> Ctx<A> {
     /// Returns whether the instance has a running timer, or has started a future, a stream or a child.
     pub(super) fn has_background_work(&mut self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.has_run_futures || extras.family.is_some()) || self.is_busy()
+    }
+
+    /// Returns the unfinished futures of `reply_later`, if there are any.
+    pub(super) fn take_owed_replies(&mut self) -> Option<JoinSet<()>> {
+        self.extras.as_mut()?.take_owed_replies()
     }
 
     /// Returns the actor's children, if it ever had any.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::task::JoinSet;
 
 use super::cell::AnyCell;
 use super::supervision::{Attempts, Family};
@@ -28,6 +29,8 @@ pub(super) trait AnyRunner: Send {
     fn has_handled(&self) -> bool;
     /// [`Ctx::has_background_work`](crate::actor::Ctx::has_background_work).
     fn has_background_work(&mut self) -> bool;
+    /// [`Ctx::take_owed_replies`](crate::actor::Ctx::take_owed_replies).
+    fn take_owed_replies(&mut self) -> Option<JoinSet<()>>;
 
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
     fn attempts(&mut self) -> Option<&mut Attempts>;
@@ -82,6 +85,10 @@ impl<A: Actor> AnyRunner for Runner<A> {
 
     fn has_background_work(&mut self) -> bool {
         self.ctx.has_background_work()
+    }
+
+    fn take_owed_replies(&mut self) -> Option<JoinSet<()>> {
+        self.ctx.take_owed_replies()
     }
 
     fn attempts(&mut self) -> Option<&mut Attempts> {

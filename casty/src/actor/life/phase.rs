@@ -24,7 +24,7 @@ pub(super) enum LifePhase {
     Running,
     /// One instance makes way for the next. Messages wait in the mailbox.
     Restarting,
-    /// The mailbox is closed and empty, and the children handle the rest of their messages.
+    /// The mailbox is closed and empty. Owed replies finish, and then the children handle the rest of their messages.
     Draining,
     /// The children stop, and then the last instance.
     Stopping,

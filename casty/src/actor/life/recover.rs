@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::AnyRunner;
@@ -18,6 +19,9 @@ use super::supervision::{Attempts, Halt};
 use super::watch::{Signal, StopReason};
 use crate::actor::{Directive, Failure, Strategy};
 use crate::base::{label, line};
+
+/// How long a drain waits for owed replies. With more, every shutdown would be held up by a long poll.
+const OWED_REPLIES_MAX: Duration = Duration::from_secs(1);
 
 /// Follows the table from an event on. Returns `true` when the actor handles messages again, and `false` when it has ended.
 pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut event: LifeEvent) -> BoxFuture<'_, bool> {
@@ -237,6 +241,11 @@ fn warn_if_unused(runner: &mut dyn AnyRunner) {
 async fn drain(runner: &mut dyn AnyRunner) -> LifeEvent {
     warn_if_unused(runner);
     runner.set_reason(StopReason::Stopped);
+    // The futures may need the children.
+    if let Some(replies) = runner.take_owed_replies() {
+        wait_for_replies(runner.cell(), replies).await;
+    }
+
     let Some(family) = runner.children() else { return LifeEvent::Drained };
     let _waiting = family.awaited_by(runner.cell());
     match unless_stopped(runner.cell(), family.drain()).await {
@@ -245,10 +254,35 @@ async fn drain(runner: &mut dyn AnyRunner) -> LifeEvent {
     }
 }
 
+async fn wait_for_replies(cell: &dyn AnyCell, mut replies: JoinSet<()>) {
+    let finished = async {
+        tokio::select! {
+            biased;
+            () = async { while replies.join_next().await.is_some() {} } => {}
+            () = sleep(OWED_REPLIES_MAX) => {}
+            () = cell.shared().short_of_time() => {}
+        }
+    };
+    unless_stopped(cell, finished).await;
+
+    if !replies.is_empty() {
+        cell.shared().env().count_failure();
+        tracing::warn!(
+            target: "casty::actor::life::recover",
+            actor = %label(&cell.address()),
+            requests = replies.len(),
+            "a draining actor drops the futures of `reply_later` that have not finished in time; their callers get an error"
+        );
+    }
+}
+
 async fn stop(runner: &mut dyn AnyRunner, reason: StopReason) -> LifeEvent {
     runner.set_reason(reason);
     runner.drop_remaining();
     stop_instance(runner).await;
+    if runner.take_owed_replies().is_some() {
+        runner.cell().shared().env().count_failure();
+    }
     LifeEvent::Stopped
 }
 

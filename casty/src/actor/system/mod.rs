@@ -20,6 +20,7 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use self::actor_type::ActorTypes;
 use self::dead_letters::DeadLetters;
@@ -45,6 +46,8 @@ pub(super) struct Shared {
     types: ActorTypes,
     mailbox_capacity: usize,
     shutdown: Shutdown,
+    /// Whether a phase of a shutdown is so close to its limit that no actor may wait for the replies that it owes.
+    is_short_of_time: watch::Sender<bool>,
 }
 
 impl ActorSystem {
@@ -66,6 +69,7 @@ impl ActorSystem {
             types: ActorTypes::default(),
             mailbox_capacity,
             shutdown,
+            is_short_of_time: watch::Sender::new(false),
         });
         Self { _stop_on_drop: Some(Arc::new(StopOnDrop(Arc::clone(&shared)))), shared }
     }
@@ -243,6 +247,12 @@ impl Shared {
 
     pub(super) fn directory(&self) -> &Directory {
         &self.directory
+    }
+
+    /// Waits until a shutdown has no time left for owed replies.
+    pub(super) async fn short_of_time(&self) {
+        // `self` keeps the sender, so this cannot fail.
+        let _ = self.is_short_of_time.subscribe().wait_for(|is_short| *is_short).await;
     }
 
     pub(super) fn types(&self) -> &ActorTypes {

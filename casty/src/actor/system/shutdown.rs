@@ -107,8 +107,7 @@ impl Shutdown {
         let (directory, system) = (shared.directory(), shared.env().system());
         if !self.reject {
             let limit = self.drain_of.get(&phase).copied().unwrap_or(self.drain);
-            actors_in_phase(directory, phase).iter().filter(|cell| !cell.is_child()).for_each(|cell| cell.drain());
-            let Some((actors, first)) = wait_for_actors(directory, phase, limit, |_| ()).await else { return };
+            let Some((actors, first)) = drain_phase(shared, phase, limit).await else { return };
             report.late += actors;
             tracing::warn!(
                 target: "casty::actor::shutdown",
@@ -164,7 +163,8 @@ pub struct ShutdownReport {
     pub aborted: usize,
     /// How many actors still block their threads. The shutdown did not wait for them.
     pub stuck: usize,
-    /// How often an actor failed during the shutdown, for example because a handler or `on_stop` panicked.
+    /// How often an actor failed during the shutdown, for example because a handler or `on_stop` panicked, or because it
+    /// stopped before a future of [`Ctx::reply_later`](crate::actor::Ctx::reply_later) had replied.
     pub failed: usize,
 }
 
@@ -272,6 +272,20 @@ fn next_phase(directory: &Directory, from: u8) -> Option<u8> {
 
 fn actors_in_phase(directory: &Directory, phase: u8) -> Vec<Arc<dyn AnyCell>> {
     directory.all().into_iter().filter(|cell| cell.phase() == phase).collect()
+}
+
+/// Drains the actors of a phase. Returns the late ones like [`wait_for_actors`].
+async fn drain_phase(shared: &Shared, phase: u8, limit: Duration) -> Option<(usize, Option<String>)> {
+    let directory = shared.directory();
+    actors_in_phase(directory, phase).iter().filter(|cell| !cell.is_child()).for_each(|cell| cell.drain());
+
+    // The wait for owed replies ends before the limit, so that it makes no actor late.
+    let reserve = GRACE.min(limit / 2);
+    wait_for_actors(directory, phase, limit - reserve, |_| ()).await?;
+    shared.is_short_of_time.send_replace(true);
+    let late = wait_for_actors(directory, phase, reserve, |_| ()).await;
+    shared.is_short_of_time.send_replace(false);
+    late
 }
 
 /// Stops an actor after its current message. Parents stop their children, in an order on which these can rely.

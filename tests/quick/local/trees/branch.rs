@@ -4,6 +4,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use casty::Deferred;
 use casty::actor::Spawn;
 use casty::prelude::*;
 use rand::RngExt;
@@ -158,6 +159,12 @@ impl Branch {
             Task::Panic => resume_unwind(Box::new("the handler panics")),
         }
         Ok(())
+    }
+
+    #[message]
+    fn work_later(&mut self, number: u64, ctx: &mut Ctx<Self>) -> Deferred<()> {
+        self.nursery.journal.lock().handled.push(number);
+        ctx.reply_later(sleep(Duration::from_millis(200)))
     }
 
     fn on_error(&mut self, _failure: &Failure) -> Directive {

@@ -89,7 +89,8 @@ impl Driver {
             33..36 => self.call(branch, Task::DropChild),
             36..50 => self.call(branch, Task::Wait(Duration::from_millis(20))),
             50..53 => self.call(branch, Task::Error),
-            53..70 => self.call(branch, Task::Nothing),
+            53..60 => self.ask_for_later_reply(branch),
+            60..70 => self.call(branch, Task::Nothing),
             _ => {
                 drop(branch);
                 sleep(Duration::from_millis(self.rng.random_range(1..30))).await;
@@ -123,21 +124,36 @@ impl Driver {
 
     /// Sends or asks. No other task runs between the choice of the actor and this call, so its mailbox accepts the message.
     fn call(&mut self, branch: ActorRef<Branch>, task: Task) {
-        let journal = self.nursery.journal.clone();
-        let number = journal.lock().accepted;
-        journal.lock().accepted += 1;
+        let number = self.next_number();
         if self.rng.random_bool(0.5) {
             if matches!(task, Task::Error) {
-                journal.lock().sent_errors.push(number);
+                self.nursery.journal.lock().sent_errors.push(number);
             }
             return branch.work(number, task).send().now_or_never().unwrap().unwrap();
         }
 
-        journal.lock().asks += 1;
-        let mut ask = Box::pin(async move {
+        self.start_ask(async move {
             let reply = branch.work(number, task).timeout(2 * SETTLED).await;
-            journal.lock().answers.push(matches!(reply, Ok(()) | Err(AskError::Handler(_))));
+            matches!(reply, Ok(()) | Err(AskError::Handler(_)))
         });
+    }
+
+    fn ask_for_later_reply(&self, branch: ActorRef<Branch>) {
+        let number = self.next_number();
+        self.start_ask(async move { branch.work_later(number).timeout(2 * SETTLED).await.is_ok() });
+    }
+
+    fn next_number(&self) -> u64 {
+        let mut history = self.nursery.journal.lock();
+        history.accepted += 1;
+        history.accepted
+    }
+
+    /// Queues the message of an ask, and lets a task record whether it gets a reply.
+    fn start_ask(&self, ask: impl Future<Output = bool> + Send + 'static) {
+        let journal = self.nursery.journal.clone();
+        journal.lock().asks += 1;
+        let mut ask = Box::pin(ask.map(move |has_reply| journal.lock().answers.push(has_reply)));
         assert!((&mut ask).now_or_never().is_none());
         tokio::spawn(ask);
     }

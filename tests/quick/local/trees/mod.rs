@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use casty::StopReason;
 
 use self::branch::RESTARTS;
-use self::driver::{FinishedRun, run};
+use self::driver::{FinishedRun, is_gentle, run};
 
 const SEEDS: u64 = 150;
 
@@ -131,4 +131,13 @@ fn a_shutdown_is_not_clean_if_an_on_stop_panics() {
         }
     }
     assert!(panics > 0);
+}
+
+#[test]
+fn drains_answer_each_ask_and_lose_nothing() {
+    for FinishedRun { seed, history, left_behind, report, .. } in runs().filter(|run| is_gentle(run.seed)) {
+        assert!(!history.answers.contains(&false), "seed {seed}");
+        assert_eq!(*left_behind, 0, "seed {seed}");
+        assert!(report.is_none_or(|report| report.is_clean()), "seed {seed}: {report:?}");
+    }
 }
