@@ -15,6 +15,9 @@ use super::journal::{ActorRecord, InstanceRecord, Journal, Watcher};
 
 pub(super) const RESTARTS: u32 = 3;
 
+/// A handler that waits for this long outlasts all steps, and the limits of a shutdown.
+pub(super) const HANG: Duration = Duration::from_secs(100);
+
 /// Decides how an actor and its descendants behave.
 #[derive(Debug)]
 pub(super) struct BranchPlan {
@@ -103,7 +106,8 @@ impl Nursery {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Task {
     Nothing,
-    Wait(Duration),
+    Wait,
+    Hang,
     DropChild,
     Error,
     Panic,
@@ -149,11 +153,15 @@ impl Branch {
     }
 
     #[message]
-    async fn work(&mut self, number: u64, task: Task) -> Result<(), String> {
+    async fn work(&mut self, number: u64, task: Task, ctx: &mut Ctx<Self>) -> Result<(), String> {
         self.nursery.journal.lock().handled.push(number);
         match task {
             Task::Nothing => {}
-            Task::Wait(time) => sleep(time).await,
+            Task::Wait => sleep(Duration::from_millis(20)).await,
+            Task::Hang => {
+                self.nursery.journal.lock().record_of(&ctx.myself().id()).has_hung = true;
+                sleep(HANG).await;
+            }
             Task::DropChild => drop(self.children.pop()),
             Task::Error => return Err("the handler fails".to_owned()),
             Task::Panic => resume_unwind(Box::new("the handler panics")),

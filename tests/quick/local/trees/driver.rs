@@ -13,13 +13,10 @@ use rand::{RngExt, SeedableRng};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
-use super::branch::{Branch, BranchPlan, Nursery, Task};
+use super::branch::{Branch, BranchPlan, HANG, Nursery, Task};
 use super::journal::{History, Journal, Watcher};
 
 const STEPS: usize = 60;
-
-/// A handler that waits for this long outlasts all steps, and the limits of a shutdown.
-pub(super) const HANG: Duration = Duration::from_secs(100);
 
 /// All work of a run is over after this time, but no ask has timed out.
 const SETTLED: Duration = HANG.saturating_mul(2 * STEPS as u32);
@@ -85,9 +82,9 @@ impl Driver {
             7..11 => self.end(&branch, ActorRef::drain),
             11..15 if is_rough => self.end(&branch, ActorRef::stop),
             15..30 if is_rough => self.call(branch, Task::Panic),
-            30..33 if is_rough => self.call(branch, Task::Wait(HANG)),
+            30..33 if is_rough => self.call(branch, Task::Hang),
             33..36 => self.call(branch, Task::DropChild),
-            36..50 => self.call(branch, Task::Wait(Duration::from_millis(20))),
+            36..50 => self.call(branch, Task::Wait),
             50..53 => self.call(branch, Task::Error),
             53..60 => self.ask_for_later_reply(branch),
             60..70 => self.call(branch, Task::Nothing),

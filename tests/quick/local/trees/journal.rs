@@ -62,11 +62,14 @@ pub(super) struct ActorRecord {
     pub(super) asked_to_end: Option<Instant>,
     /// The reasons that its watcher has heard.
     pub(super) ends: Vec<StopReason>,
+    pub(super) ended_at: Option<Instant>,
+    /// Whether one of its own handlers has hung.
+    pub(super) has_hung: bool,
 }
 
 impl ActorRecord {
     pub(super) fn new(plan: Arc<BranchPlan>, parent: Option<usize>) -> Self {
-        Self { plan, parent, address: None, asked_to_end: None, ends: Vec::new() }
+        Self { plan, parent, address: None, asked_to_end: None, ends: Vec::new(), ended_at: None, has_hung: false }
     }
 }
 
@@ -93,6 +96,9 @@ impl Watcher {
     }
 
     fn on_terminated(&mut self, terminated: Terminated) {
-        self.0.lock().record_of(&terminated.who).ends.push(terminated.reason);
+        let mut history = self.0.lock();
+        let actor = history.record_of(&terminated.who);
+        actor.ends.push(terminated.reason);
+        actor.ended_at = Some(Instant::now());
     }
 }

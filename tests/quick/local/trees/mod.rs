@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use casty::StopReason;
 
-use self::branch::RESTARTS;
+use self::branch::{HANG, RESTARTS};
 use self::driver::{FinishedRun, is_gentle, run};
 
 const SEEDS: u64 = 150;
@@ -140,4 +140,19 @@ fn drains_answer_each_ask_and_lose_nothing() {
         assert_eq!(*left_behind, 0, "seed {seed}");
         assert!(report.is_none_or(|report| report.is_clean()), "seed {seed}: {report:?}");
     }
+}
+
+#[test]
+fn the_log_names_a_child_that_holds_up_the_end_of_a_root() {
+    let mut held_up = 0;
+    for FinishedRun { seed, history, log, .. } in runs() {
+        for root in history.actors.iter().filter(|actor| actor.parent.is_none() && !actor.has_hung) {
+            if root.asked_to_end.is_some_and(|asked| root.ended_at.unwrap() - asked > HANG / 2) {
+                let (id, _) = root.address.as_ref().unwrap();
+                assert!(!log.lines_with(&format!("parent={id} ")).is_empty(), "seed {seed}: {root:?}");
+                held_up += 1;
+            }
+        }
+    }
+    assert!(held_up > 0);
 }

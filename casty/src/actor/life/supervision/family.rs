@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
+use super::slow_child::SlowChildWarning;
 use super::{Failure, Strategy};
 use crate::actor::life::cell::{AnyCell, CellCore};
 use crate::actor::life::watch::Signal;
@@ -107,6 +108,11 @@ impl Family {
         }
     }
 
+    /// Returns the text that identifies the parent in the log, unless the parent is gone.
+    pub(super) fn parent_address(&self) -> Option<String> {
+        self.parent.upgrade().map(|parent| parent.address())
+    }
+
     /// Makes the parent fail with the failure of its child. Returns `false` if the parent no longer exists.
     pub(in crate::actor) fn escalate(&self, failure: Failure) -> bool {
         self.parent.upgrade().is_some_and(|parent| parent.signal(Signal::Failed(failure, self.instance)))
@@ -119,12 +125,12 @@ impl Family {
     }
 
     /// Stops the children after their queued messages, and waits for them. See [`end`](Self::end).
-    pub(in crate::actor) async fn drain(&self) {
+    pub(in crate::actor) async fn drain(self: &Arc<Self>) {
         self.end(|cell| cell.drain()).await;
     }
 
     /// Stops the children after their current messages, and waits for them. See [`end`](Self::end).
-    pub(in crate::actor) async fn stop(&self) {
+    pub(in crate::actor) async fn stop(self: &Arc<Self>) {
         self.end(|cell| cell.stop()).await;
     }
 
@@ -132,13 +138,16 @@ impl Family {
     ///
     /// A child can depend on children that were spawned before it, for example on a store. So the newest type ends first,
     /// while all others still handle messages. The children of one type end at the same time, so that many end as fast as one.
-    async fn end(&self, end: fn(&dyn AnyCell)) {
+    async fn end(self: &Arc<Self>, end: fn(&dyn AnyCell)) {
         self.state.lock().closed = true;
         loop {
             let type_ended = self.type_ended.notified();
             let Some(children) = self.state.lock().newest_type() else { return };
             children.iter().for_each(|cell| end(&**cell));
             drop(children);
+
+            let family = Arc::clone(self);
+            let _warning = SlowChildWarning::start(move || family.state.lock().newest_type()?.into_iter().next());
             type_ended.await;
         }
     }

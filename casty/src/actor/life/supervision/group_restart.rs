@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::Family;
-use crate::actor::life::cell::CellCore;
+use super::slow_child::SlowChildWarning;
+use crate::actor::life::cell::{AnyCell, CellCore};
 use crate::actor::life::watch::Signal;
 use crate::actor::waits::cycles::GROUP_RESTART;
 use crate::actor::waits::waiting::UnlimitedWait;
@@ -64,14 +65,21 @@ async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Dura
         let (started, on_started) = oneshot::channel();
         let _awaited = family.restart_awaits(&cell);
         cell.signal(Signal::Halt(Halt { halted: Some(halted), go: on_go, _started: started }));
-        // The actor drops its end of the channel when the instance has ended. So the result is always an error.
-        let _ = on_halted.await;
-        waiting.push((go, on_started));
+        wait_for_child(&cell, on_halted).await;
+        waiting.push((cell, go, on_started));
     }
     tokio::time::sleep(delay).await;
-    for (go, on_started) in waiting.into_iter().rev() {
+    for (cell, go, on_started) in waiting.into_iter().rev() {
         // This fails if the actor has stopped in the meantime.
         let _ = go.send(());
-        let _ = on_started.await;
+        wait_for_child(&cell, on_started).await;
     }
+}
+
+/// Waits until the child drops its end of the channel.
+async fn wait_for_child(child: &Arc<dyn AnyCell>, done: oneshot::Receiver<()>) {
+    let child = Arc::clone(child);
+    let _warning = SlowChildWarning::start(move || Some(child));
+    // Nothing is ever sent, so the result is always an error.
+    let _ = done.await;
 }

@@ -3,6 +3,7 @@
 mod family;
 mod group_restart;
 mod restarts;
+mod slow_child;
 
 use std::any::Any;
 use std::fmt;
