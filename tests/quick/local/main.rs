@@ -10,6 +10,7 @@ mod ending;
 mod exporters;
 mod fairness;
 mod generics;
+mod hanging;
 mod idle;
 mod instruments;
 mod lifecycle_rings;

@@ -4,6 +4,7 @@ use std::any::{Any, TypeId};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use tokio::task::AbortHandle;
 
@@ -51,6 +52,8 @@ pub(in crate::actor) struct Attributes {
     pub(in crate::actor) unique: bool,
     /// The phase of a shutdown in which the actor stops.
     pub(in crate::actor) phase: u8,
+    /// How long the actor may take to end when it is asked to.
+    pub(in crate::actor) stop_limit: Option<Duration>,
     /// The family of the parent, if the actor is a child.
     pub(in crate::actor) family: Option<Arc<Family>>,
     /// The place in a pool, if the actor is a worker.
@@ -59,8 +62,8 @@ pub(in crate::actor) struct Attributes {
 
 impl Attributes {
     fn is_empty(&self) -> bool {
-        let Self { name, unique, phase, family, place } = self;
-        name.is_none() && !unique && *phase == 0 && family.is_none() && place.is_none()
+        let Self { name, unique, phase, stop_limit, family, place } = self;
+        name.is_none() && !unique && *phase == 0 && stop_limit.is_none() && family.is_none() && place.is_none()
     }
 }
 
@@ -212,6 +215,10 @@ impl CellCore {
 
     pub(super) fn has_attributes(&self) -> bool {
         self.attributes.is_some()
+    }
+
+    pub(super) fn stop_limit(&self) -> Option<Duration> {
+        self.attributes.as_ref()?.stop_limit
     }
 
     pub(super) fn is_in_pool(&self) -> bool {

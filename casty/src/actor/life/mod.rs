@@ -12,6 +12,7 @@ mod signals;
 pub(super) mod spawn;
 #[cfg(feature = "testkit")]
 mod stand_in;
+mod stop_limit;
 pub(super) mod supervision;
 mod time_slice;
 pub(super) mod watch;

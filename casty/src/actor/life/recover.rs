@@ -240,7 +240,7 @@ fn warn_if_unused(runner: &mut dyn AnyRunner) {
 
 async fn drain(runner: &mut dyn AnyRunner) -> LifeEvent {
     warn_if_unused(runner);
-    runner.set_reason(StopReason::Stopped);
+
     // The futures may need the children.
     if let Some(replies) = runner.take_owed_replies() {
         wait_for_replies(runner.cell(), replies).await;
@@ -277,9 +277,11 @@ async fn wait_for_replies(cell: &dyn AnyCell, mut replies: JoinSet<()>) {
 }
 
 async fn stop(runner: &mut dyn AnyRunner, reason: StopReason) -> LifeEvent {
-    runner.set_reason(reason);
     runner.drop_remaining();
     stop_instance(runner).await;
+    // If the task is dropped before this line, watchers learn that it was aborted.
+    runner.set_reason(reason);
+
     if runner.take_owed_replies().is_some() {
         runner.cell().shared().env().count_failure();
     }

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
@@ -14,6 +15,7 @@ use tokio::task::AbortHandle;
 use tracing::{Instrument, Span};
 
 use super::cell::{AnyCell, Attributes, Cell, Local};
+use super::stop_limit::with_stop_limit;
 use super::supervision::{Factory, Family};
 use super::watch::{Signal, StopReason};
 use super::{abort, run};
@@ -46,13 +48,14 @@ struct Options {
     name: Option<Arc<str>>,
     unique: bool,
     phase: u8,
+    stop_limit: Option<Duration>,
     place: Option<Box<Place>>,
 }
 
 impl Options {
     /// Returns the system, the runtime and the attributes of the new cell.
     fn resolve(self) -> Result<(Arc<Shared>, Handle, Attributes), SpawnError> {
-        let Self { shared, parent, name, unique, phase, place } = self;
+        let Self { shared, parent, name, unique, phase, stop_limit, place } = self;
         let runtime = Handle::try_current().map_err(|_| SpawnError::NoRuntime)?;
         let family = match parent {
             Parent::None => None,
@@ -60,7 +63,7 @@ impl Options {
             Parent::Entity => return Err(SpawnError::InEntity),
         };
         let phase = family.as_ref().map_or(phase, |family| family.phase());
-        Ok((shared, runtime, Attributes { name, unique, phase, family, place }))
+        Ok((shared, runtime, Attributes { name, unique, phase, stop_limit, family, place }))
     }
 }
 
@@ -102,7 +105,15 @@ impl<A: Actor> Spawn<A> {
     }
 
     fn new(shared: Arc<Shared>, source: Source<A>, capacity: usize) -> Self {
-        let options = Options { shared, parent: Parent::None, name: None, unique: false, phase: 0, place: None };
+        let options = Options {
+            shared,
+            parent: Parent::None,
+            name: None,
+            unique: false,
+            phase: 0,
+            stop_limit: None,
+            place: None,
+        };
         Self { source, capacity, overflow: Overflow::Wait, keeps_running: false, options }
     }
 
@@ -175,6 +186,19 @@ impl<A: Actor> Spawn<A> {
     /// linked with it stop too.
     pub fn shutdown_phase(mut self, phase: u8) -> Self {
         self.options.phase = phase;
+        self
+    }
+
+    /// Drops the actor's task if it has not ended this long after a stop, a drain or a group restart has asked it to.
+    ///
+    /// By default, an actor can take any time, and its parent waits for it. Set a limit if a handler can hang, for example on a silent
+    /// peer. The limit includes the queued messages of a drain, the actor's children and `on_stop`. It doesn't extend the limits of a
+    /// [`Shutdown`](crate::actor::Shutdown).
+    ///
+    /// An actor that is dropped ends with [`StopReason::Aborted`], and its remaining messages go to dead letters. If that happens in a
+    /// group restart, the actor cannot restart, so its parent fails.
+    pub fn stop_within(mut self, limit: Duration) -> Self {
+        self.options.stop_limit = Some(limit);
         self
     }
 
@@ -336,9 +360,9 @@ impl<A: Actor> Unstarted<A> {
         let cell = local.cell();
         cell.shared().env().sweeper().run_on(runtime);
         let task = instance.take().map(|instance| match instance {
-            Instance::Actor(actor, factory) => start(runtime, &**cell, run(actor, factory, Arc::clone(cell))),
+            Instance::Actor(actor, factory) => start(runtime, cell, run(actor, factory, Arc::clone(cell))),
             #[cfg(feature = "testkit")]
-            Instance::StandIn(inbox) => start(runtime, &**cell, super::stand_in(inbox, Arc::clone(cell))),
+            Instance::StandIn(inbox) => start(runtime, cell, super::stand_in(inbox, Arc::clone(cell))),
         });
         // No other code sets it, so this cannot fail.
         let _ = task.map(|task| cell.task.set(task));
@@ -379,17 +403,26 @@ impl<A: Actor> Source<A> {
 }
 
 /// Runs the actor as a task.
-fn start(runtime: &Handle, cell: &dyn AnyCell, future: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
-    let span = span(cell);
-    match span.is_disabled() && cell.kind.blocking.is_none() {
+fn start<A: Actor>(
+    runtime: &Handle,
+    cell: &Arc<Cell<A>>,
+    future: impl Future<Output = ()> + Send + 'static,
+) -> AbortHandle {
+    let span = span(&**cell);
+    match span.is_disabled() && cell.kind.blocking.is_none() && cell.stop_limit().is_none() {
         true => runtime.spawn(future).abort_handle(),
-        // The box costs an allocation, but only on nodes and if spans are recorded. Without the box, the task of each actor type would
-        // be compiled several times.
-        false => start_boxed(runtime, Box::pin(future), cell.kind.clone(), span),
+        // The box costs an allocation, but only on nodes, with a limit, and if spans are recorded. Without the box, the task of each actor
+        // type would be compiled several times.
+        false => start_boxed(runtime, Box::pin(future), Arc::clone(cell) as _, span),
     }
 }
 
-fn start_boxed(runtime: &Handle, task: BoxFuture<'static, ()>, kind: Arc<ActorType>, span: Span) -> AbortHandle {
+fn start_boxed(runtime: &Handle, mut task: BoxFuture<'static, ()>, cell: Arc<dyn AnyCell>, span: Span) -> AbortHandle {
+    let kind = Arc::clone(&cell.kind);
+    if let Some(limit) = cell.stop_limit() {
+        task = with_stop_limit(task, cell, limit);
+    }
+
     match kind.blocking.is_some() {
         true => runtime.spawn(MayBlock { task, kind }.instrument(span)).abort_handle(),
         false => runtime.spawn(task.instrument(span)).abort_handle(),

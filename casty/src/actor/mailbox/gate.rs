@@ -1,6 +1,6 @@
 //! The state of a mailbox that does not depend on the type of the messages: its receiver, and whether it accepts messages.
 
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 
 use super::waiting::Line;
 
@@ -26,6 +26,14 @@ impl Gate {
         self.closed = true;
         self.limit = 0;
         Wakeups { receiver: self.unpark(), senders: line.map_or_else(Vec::new, Line::release) }
+    }
+
+    pub(super) fn poll_closed(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.closed {
+            return Poll::Ready(());
+        }
+        self.set_waker(cx);
+        Poll::Pending
     }
 
     /// Removes the receiver's waker, because the receiver no longer waits.

@@ -66,6 +66,8 @@ pub(crate) trait AnyMailbox: Send + Sync {
     fn poll_interrupted(&self, cx: &mut Context<'_>) -> Poll<()>;
     /// [`Mailbox::poll_stopping`].
     fn poll_stopping(&self, cx: &mut Context<'_>) -> Poll<()>;
+    /// Ready when the mailbox is closed. Only the task of the receiver may call this.
+    fn poll_closed(&self, cx: &mut Context<'_>) -> Poll<()>;
     /// Calls `access` with the line of waiting senders, under the lock. Does nothing if there is no line, or if the mailbox is closed.
     fn with_line(&self, access: &mut dyn FnMut(&mut Line));
 }
@@ -97,6 +99,10 @@ impl<T: Send + 'static> AnyMailbox for Mailbox<T> {
 
     fn poll_stopping(&self, cx: &mut Context<'_>) -> Poll<()> {
         self.poll_stopping(cx)
+    }
+
+    fn poll_closed(&self, cx: &mut Context<'_>) -> Poll<()> {
+        self.queue.lock().gate.poll_closed(cx)
     }
 
     fn with_line(&self, access: &mut dyn FnMut(&mut Line)) {

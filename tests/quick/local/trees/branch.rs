@@ -15,6 +15,8 @@ use super::journal::{ActorRecord, InstanceRecord, Journal, Watcher};
 
 pub(super) const RESTARTS: u32 = 3;
 
+pub(super) const STOP_LIMIT: Duration = Duration::from_secs(30);
+
 /// A handler that waits for this long outlasts all steps, and the limits of a shutdown.
 pub(super) const HANG: Duration = Duration::from_secs(100);
 
@@ -27,6 +29,8 @@ pub(super) struct BranchPlan {
     can_restart: bool,
     /// Whether the spawn sets a limit of [`RESTARTS`].
     pub(super) has_restart_policy: bool,
+    /// Whether the spawn sets a limit of [`STOP_LIMIT`].
+    pub(super) has_stop_limit: bool,
     /// For each of the first instances, whether its `on_start` fails.
     failing_starts: Vec<bool>,
     pub(super) panics_in_on_stop: bool,
@@ -48,6 +52,7 @@ impl BranchPlan {
             directive: DIRECTIVES[rng.random_range(0..DIRECTIVES.len())],
             can_restart,
             has_restart_policy: can_restart && rng.random_bool(0.5),
+            has_stop_limit: rng.random_bool(0.2),
             failing_starts: (0..6).map(|_| rng.random_bool(failure_rate)).collect(),
             panics_in_on_stop: may_fail && rng.random_bool(0.1),
         })
@@ -92,6 +97,9 @@ impl Nursery {
     async fn spawn(&self, actor: usize, plan: &BranchPlan, mut spawn: Spawn<Branch>) -> Option<ActorRef<Branch>> {
         if plan.has_restart_policy {
             spawn = spawn.restarts(Restarts::at_most(RESTARTS, Duration::from_secs(60)));
+        }
+        if plan.has_stop_limit {
+            spawn = spawn.stop_within(STOP_LIMIT);
         }
         // This fails if a shutdown has already given up on the parent.
         let branch = spawn.await.ok()?;

@@ -32,12 +32,6 @@ pub(super) struct FinishedRun {
     pub(super) shutdown_steps: Range<u64>,
 }
 
-impl FinishedRun {
-    pub(super) fn may_be_aborted(&self, _actor: usize) -> bool {
-        self.report.is_some_and(|report| report.aborted > 0)
-    }
-}
-
 /// Returns whether a run has only drains and dropped references, and no stop, hang or failure.
 pub(super) fn is_gentle(seed: u64) -> bool {
     seed.is_multiple_of(3)

@@ -71,6 +71,11 @@ impl ActorRecord {
     pub(super) fn new(plan: Arc<BranchPlan>, parent: Option<usize>) -> Self {
         Self { plan, parent, address: None, asked_to_end: None, ends: Vec::new(), ended_at: None, has_hung: false }
     }
+
+    /// Returns whether the task was dropped.
+    pub(super) fn was_aborted(&self) -> bool {
+        matches!(self.ends[..], [StopReason::Aborted])
+    }
 }
 
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use casty::StopReason;
 
-use self::branch::{HANG, RESTARTS};
+use self::branch::{HANG, RESTARTS, STOP_LIMIT};
 use self::driver::{FinishedRun, is_gentle, run};
 
 const SEEDS: u64 = 150;
@@ -45,13 +45,15 @@ fn each_ask_ends() {
 #[test]
 fn on_stop_runs_once_for_each_started_instance_unless_it_is_aborted() {
     let mut restarts = 0;
-    for run in runs() {
-        for instance in &run.history.instances {
-            let expected = usize::from(instance.has_started);
-            let may_be_skipped = run.may_be_aborted(instance.actor) && instance.stops.is_empty();
-            assert!(instance.stops.len() == expected || may_be_skipped, "seed {}: {instance:?}", run.seed);
+    for FinishedRun { seed, history, .. } in runs() {
+        for instance in &history.instances {
+            let is_skipped = history.actors[instance.actor].was_aborted() && instance.stops.is_empty();
+            assert!(
+                instance.stops.len() == usize::from(instance.has_started) || is_skipped,
+                "seed {seed}: {instance:?}"
+            );
         }
-        restarts += run.history.instances.len() - run.history.actors.len();
+        restarts += history.instances.len() - history.actors.len();
     }
     assert!(restarts > 0);
 }
@@ -155,4 +157,17 @@ fn the_log_names_a_child_that_holds_up_the_end_of_a_root() {
         }
     }
     assert!(held_up > 0);
+}
+
+#[test]
+fn an_actor_with_a_stop_limit_ends_within_it() {
+    let mut aborted = 0;
+    for FinishedRun { seed, history, .. } in runs() {
+        for actor in history.actors.iter().filter(|actor| actor.plan.has_stop_limit) {
+            let Some(asked) = actor.asked_to_end else { continue };
+            assert!(actor.ended_at.unwrap() - asked <= STOP_LIMIT, "seed {seed}: {actor:?}");
+            aborted += usize::from(actor.was_aborted());
+        }
+    }
+    assert!(aborted > 0);
 }

@@ -1,14 +1,17 @@
 //! Restarting a group of children: all of them stop, from the newest to the oldest; then all start, from the oldest to the
 //! newest.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
-use super::Family;
 use super::slow_child::SlowChildWarning;
+use super::{Failure, Family};
 use crate::actor::life::cell::{AnyCell, CellCore};
+use crate::actor::life::stop_limit::report_overdue;
 use crate::actor::life::watch::Signal;
 use crate::actor::waits::cycles::GROUP_RESTART;
 use crate::actor::waits::waiting::UnlimitedWait;
@@ -65,7 +68,7 @@ async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Dura
         let (started, on_started) = oneshot::channel();
         let _awaited = family.restart_awaits(&cell);
         cell.signal(Signal::Halt(Halt { halted: Some(halted), go: on_go, _started: started }));
-        wait_for_child(&cell, on_halted).await;
+        wait_for_halt(&family, &cell, on_halted).await;
         waiting.push((cell, go, on_started));
     }
     tokio::time::sleep(delay).await;
@@ -74,6 +77,22 @@ async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Dura
         let _ = go.send(());
         wait_for_child(&cell, on_started).await;
     }
+}
+
+/// Waits until the instance of a child has ended, and drops its task if that outlasts its limit.
+async fn wait_for_halt(family: &Family, child: &Arc<dyn AnyCell>, halted: oneshot::Receiver<()>) {
+    let mut halted = pin!(wait_for_child(child, halted));
+    let Some(limit) = child.stop_limit() else { return halted.await };
+    if timeout(limit, &mut halted).await.is_ok() {
+        return;
+    }
+
+    report_overdue(child, limit);
+    child.abort();
+    halted.await;
+    // The mailbox and the constructor are gone with the task, so only the parent can bring the child back.
+    let failure = Failure::from_text(format!("it did not stop within {limit:?} for a group restart"));
+    family.escalate(failure.of_child(child.address()));
 }
 
 /// Waits until the child drops its end of the channel.

@@ -38,7 +38,7 @@ pub enum StopReason {
         with: ActorId,
     },
     /// The actor's task was dropped at an `.await`, without `on_stop`: the runtime shut down, or the time limit of a
-    /// shutdown was over. Also the reason for an actor that never started, because the cluster refused its name.
+    /// shutdown or of `stop_within` was over. Also the reason for an actor that never started, because the cluster refused its name.
     Aborted,
     /// The actor's node left the cluster, was declared down, or was replaced by a newer incarnation.
     NodeLost,
