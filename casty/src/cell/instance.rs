@@ -12,7 +12,7 @@ use super::inbox::Inbox;
 use super::{Cause, Keep, Undelivered};
 use crate::actor::mailbox::Received;
 use crate::actor::{
-    Access, ActorRef, ActorSystem, ByteTarget, Ctx, Existence, Failure, FromId, Registered, Routed, handle,
+    Access, ActorRef, ActorSystem, ByteTarget, Ctx, Existence, Failure, FromId, Registered, Routed, StopReason, handle,
 };
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId};
 use crate::codec::EncodeError;
@@ -204,7 +204,11 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     }
 
     fn on_stop(&mut self) -> Option<BoxFuture<'_, ()>> {
-        A::HAS_STOP.then(|| self.actor.stopped(&mut self.ctx).boxed())
+        if !A::HAS_STOP {
+            return None;
+        }
+        self.ctx.set_stop_reason(StopReason::Stopped);
+        Some(self.actor.stopped(&mut self.ctx).boxed())
     }
 
     fn on_error(&mut self, failure: &Failure) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use casty::prelude::*;
 use casty::{Deferred, Shutdown};
+use casty_tests::cluster::Cluster;
 use casty_tests::log::Log;
 use tokio::time::{Instant, sleep};
 
@@ -118,4 +119,35 @@ async fn a_shutdown_that_drops_a_reply_is_not_clean_and_not_late() {
         let (answer, _, report) = end_while_owing(LONG_POLL, async |system, _| system.shutdown_with(&how).await).await;
         assert_eq!((answer, report.failed, report.late), (Err(AskError::Stopped), 1, 0), "{how:?}");
     }
+}
+
+#[persistent]
+struct Buffer {
+    lines: u32,
+}
+
+#[actor(name = "losses.Buffer")]
+impl Buffer {
+    fn new(_: EntityId) -> Self {
+        Self { lines: 0 }
+    }
+
+    #[message]
+    fn append(&mut self) {
+        self.lines += 1;
+    }
+
+    fn on_stop(&mut self, ctx: &mut Ctx<Self>) {
+        if ctx.stop_reason() == Some(&StopReason::Stopped) {
+            ctx.fail("cannot flush");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_shutdown_of_a_node_counts_the_failed_on_stop_of_an_entity() {
+    let mut cluster = Cluster::start_paused(1, |config| config).await;
+    cluster.entities::<Buffer>("buffer").await[0].entity("one").append().await.unwrap();
+
+    assert_eq!(cluster.take(0).shutdown().await.failed, 1);
 }

@@ -8,6 +8,7 @@ mod deadlines;
 mod dropped_errors;
 mod ending;
 mod exporters;
+mod failing;
 mod fairness;
 mod generics;
 mod hanging;

@@ -16,7 +16,7 @@ use super::timers::Timers;
 use crate::actor::Actor;
 use crate::actor::life::cell::{AnyCell, Cell, CellKey};
 use crate::actor::life::supervision::Family;
-use crate::actor::life::watch::{ActorId, Interest};
+use crate::actor::life::watch::{ActorId, Interest, StopReason};
 use crate::base::StableMap;
 use crate::ledger::{Ledger, Owner};
 
@@ -42,6 +42,8 @@ pub(super) struct Attached {
     pub(super) has_run_futures: bool,
     /// The futures of `reply_later`, for which a drain waits.
     replies: Option<JoinSet<()>>,
+    /// Set for `on_stop`.
+    pub(super) stop_reason: Option<Box<StopReason>>,
     /// `None` if the actor is no entity.
     entity: Option<Arc<dyn Owner>>,
     /// Tests that wait until the actor has nothing to do.
@@ -155,6 +157,7 @@ impl Attached {
             futures: JoinSet::new(),
             has_run_futures: false,
             replies: None,
+            stop_reason: None,
             entity: ledger.map(Ledger::owner),
             #[cfg(feature = "testkit")]
             when_idle: Vec::new(),

@@ -5,6 +5,7 @@ mod children;
 mod cron;
 mod deleting;
 mod emitting;
+mod ending;
 mod extras;
 pub(super) mod firings;
 pub(crate) mod invocation;

@@ -39,7 +39,7 @@ pub(super) trait AnyRunner: Send {
     /// Runs `on_start`, if the actor has one.
     fn started(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_stop`, if the actor has one.
-    fn stopped(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
+    fn stopped(&mut self, reason: StopReason) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_error`.
     fn failed(&mut self, failure: &Failure) -> Result<Directive, Failure>;
     /// Drops the instance.
@@ -112,9 +112,10 @@ impl<A: Actor> AnyRunner for Runner<A> {
         }
     }
 
-    fn stopped(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
+    fn stopped(&mut self, reason: StopReason) -> BoxFuture<'_, Result<(), Failure>> {
         match &mut self.actor {
             Some(actor) if A::HAS_STOP => {
+                self.ctx.set_stop_reason(reason);
                 let stopped = AsActor::new(self.end.cell.waiting_key(), actor.stopped(&mut self.ctx));
                 stopped.map(|stopped| stopped.map_err(Failure::from_panic)).boxed()
             }

@@ -44,13 +44,13 @@ pub(super) enum LifeEvent {
     /// `on_error` has returned.
     Decided(Directive, Failure),
     /// The actor may restart alone, after this delay.
-    RestartAllowed(Duration),
+    RestartAllowed(Duration, Failure),
     /// The actor may restart together with its siblings, after this delay.
-    GroupRestartAllowed(Duration),
+    GroupRestartAllowed(Duration, Failure),
     /// The actor has restarted too often.
     RestartLimitReached(Failure),
-    /// A group restart tells the actor to end its instance.
-    Halted(Halt),
+    /// A group restart tells the actor to end its instance, for this reason.
+    Halted(Halt, StopReason),
     /// An instance may start. A group restart waits for that until its signal is dropped.
     MayStart(Option<Halt>),
     /// The mailbox is closed, and all its messages are handled.
@@ -73,11 +73,11 @@ pub(super) enum LifeAction {
     /// Checks the limit of restarts, and the parent's strategy.
     PlanRestart(Failure),
     /// Ends the instance, and waits for the delay.
-    PrepareRestart(Duration),
+    PrepareRestart(Duration, Failure),
     /// Starts a group restart, and waits for its signal.
-    RequestGroupRestart(Duration),
+    RequestGroupRestart(Duration, Failure),
     /// Ends the instance, and waits for the actor's turn.
-    JoinGroupRestart(Halt),
+    JoinGroupRestart(Halt, StopReason),
     StartInstance(Option<Halt>),
     /// Tells callers that the actor will never start, and stops the children that it has spawned.
     GiveUpStart(Failure),
@@ -98,7 +98,7 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
     match (phase, event) {
         (Starting | Restarting, MayStart(halt)) => (phase, StartInstance(halt)),
         (Starting | Restarting, Started) => (Running, HandleMessages),
-        (Starting | Restarting, RestartAllowed(delay)) => (phase, PrepareRestart(delay)),
+        (Starting | Restarting, RestartAllowed(delay, failure)) => (phase, PrepareRestart(delay, failure)),
 
         (Starting, StartFailed(failure)) => (Starting, PlanStartRetry(failure)),
         (Starting, RestartLimitReached(failure)) => (Stopping, GiveUpStart(failure)),
@@ -110,9 +110,9 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
         (Running, Decided(Directive::Escalate, failure)) => (Stopping, Escalate(failure)),
         (Running, MailboxClosed) => (Draining, Drain),
 
-        (Restarting, GroupRestartAllowed(delay)) => (Restarting, RequestGroupRestart(delay)),
+        (Restarting, GroupRestartAllowed(delay, failure)) => (Restarting, RequestGroupRestart(delay, failure)),
         (Restarting, RestartLimitReached(failure)) => (Stopping, Escalate(failure)),
-        (Running | Restarting, Halted(halt)) => (Restarting, JoinGroupRestart(halt)),
+        (Running | Restarting, Halted(halt, reason)) => (Restarting, JoinGroupRestart(halt, reason)),
         (Restarting, StartFailed(failure)) => (Restarting, PlanRestart(failure)),
 
         (Draining, Drained) => (Stopping, Stop(StopReason::Stopped)),
@@ -155,7 +155,7 @@ mod tests {
     fn a_failed_start_counts_as_a_restart_and_the_limit_escalates() {
         let events = vec![
             Decided(Directive::Restart, failure()),
-            RestartAllowed(Duration::ZERO),
+            RestartAllowed(Duration::ZERO, failure()),
             MayStart(None),
             StartFailed(failure()),
             RestartLimitReached(failure()),
@@ -174,7 +174,7 @@ mod tests {
     fn a_failed_first_start_is_retried_alone_and_does_not_escalate() {
         let events = vec![
             StartFailed(failure()),
-            RestartAllowed(Duration::ZERO),
+            RestartAllowed(Duration::ZERO, failure()),
             MayStart(None),
             StartFailed(failure()),
             RestartLimitReached(failure()),

@@ -34,9 +34,11 @@ pub(super) fn advance(runner: &mut dyn AnyRunner, mut phase: LifePhase, mut even
                 LifeAction::CallOnError(failure) => call_on_error(runner, failure),
                 LifeAction::PlanStartRetry(failure) => plan_start_retry(runner, failure),
                 LifeAction::PlanRestart(failure) => plan_restart(runner, failure),
-                LifeAction::PrepareRestart(delay) => prepare_restart(runner, delay).await,
-                LifeAction::RequestGroupRestart(delay) => request_group_restart(runner.cell(), delay).await,
-                LifeAction::JoinGroupRestart(halt) => join_group_restart(runner, halt).await,
+                LifeAction::PrepareRestart(delay, failure) => prepare_restart(runner, delay, failure).await,
+                LifeAction::RequestGroupRestart(delay, failure) => {
+                    request_group_restart(runner.cell(), delay, failure).await
+                }
+                LifeAction::JoinGroupRestart(halt, reason) => join_group_restart(runner, halt, reason).await,
                 LifeAction::StartInstance(_) if phase == LifePhase::Starting => start_first_instance(runner).await,
                 LifeAction::StartInstance(halt) => restart_instance(runner, halt).await,
                 LifeAction::GiveUpStart(failure) => give_up_start(runner, failure).await,
@@ -58,7 +60,7 @@ fn call_on_error(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
         Directive::Stop
     });
 
-    let what = if failure.child.is_some() { "a child failed" } else { "a handler or a future panicked" };
+    let what = if failure.child.is_some() { "a child failed" } else { "a handler or a future failed" };
     tracing::error!(
         target: "casty::actor::life::recover",
         actor = %label(&runner.cell().address()),
@@ -83,7 +85,7 @@ fn plan_start_retry(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
     );
     // The instance has not started, so its `on_stop` does not run.
     drop_instance(runner);
-    LifeEvent::RestartAllowed(delay)
+    LifeEvent::RestartAllowed(delay, failure)
 }
 
 fn plan_restart(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
@@ -110,31 +112,35 @@ fn plan_restart(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
     };
 
     let restarts_alone = runner.cell().family().is_none_or(|family| family.strategy() == Strategy::OneForOne);
-    if restarts_alone { LifeEvent::RestartAllowed(delay) } else { LifeEvent::GroupRestartAllowed(delay) }
+    if restarts_alone {
+        LifeEvent::RestartAllowed(delay, failure)
+    } else {
+        LifeEvent::GroupRestartAllowed(delay, failure)
+    }
 }
 
-async fn prepare_restart(runner: &mut dyn AnyRunner, delay: Duration) -> LifeEvent {
-    end_instance(runner).await;
+async fn prepare_restart(runner: &mut dyn AnyRunner, delay: Duration, failure: Failure) -> LifeEvent {
+    end_instance(runner, StopReason::Failed(failure)).await;
     match unless_stopped(runner.cell(), sleep(delay)).await {
         Some(()) => LifeEvent::MayStart(None),
         None => LifeEvent::MustStop(StopReason::Stopped),
     }
 }
 
-async fn request_group_restart(cell: &dyn AnyCell, delay: Duration) -> LifeEvent {
+async fn request_group_restart(cell: &dyn AnyCell, delay: Duration, failure: Failure) -> LifeEvent {
     let Some(family) = cell.family() else { unreachable!("only a child restarts with siblings") };
     family.restart_group(cell.number, delay);
     let _waiting = family.child_awaits_restart(cell);
     match next_halt(cell).await {
-        Some(halt) => LifeEvent::Halted(halt),
+        Some(halt) => LifeEvent::Halted(halt, StopReason::Failed(failure)),
         None => LifeEvent::MustStop(StopReason::Stopped),
     }
 }
 
-async fn join_group_restart(runner: &mut dyn AnyRunner, mut halt: Halt) -> LifeEvent {
+async fn join_group_restart(runner: &mut dyn AnyRunner, mut halt: Halt, reason: StopReason) -> LifeEvent {
     let Some(family) = runner.cell().family().cloned() else { unreachable!("only a child restarts with siblings") };
     family.next_epoch(runner.cell().number);
-    end_instance(runner).await;
+    end_instance(runner, reason).await;
     drop(halt.halted.take());
 
     if runner.attempts().is_none() {
@@ -173,7 +179,7 @@ async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> Lif
     if let Err((what, failure)) = start_instance(runner).await {
         // The instance has not started, so its `on_stop` does not run.
         drop_instance(runner);
-        end_instance(runner).await;
+        end_instance(runner, StopReason::StartFailed(failure.clone())).await;
         tracing::error!(
             target: "casty::actor::life::recover",
             actor = %label(&runner.cell().address()),
@@ -278,7 +284,7 @@ async fn wait_for_replies(cell: &dyn AnyCell, mut replies: JoinSet<()>) {
 
 async fn stop(runner: &mut dyn AnyRunner, reason: StopReason) -> LifeEvent {
     runner.drop_remaining();
-    stop_instance(runner).await;
+    stop_instance(runner, reason.clone()).await;
     // If the task is dropped before this line, watchers learn that it was aborted.
     runner.set_reason(reason);
 
@@ -318,25 +324,41 @@ async fn next_halt(cell: &dyn AnyCell) -> Option<Halt> {
 }
 
 /// Stops an instance, and makes room for the next one.
-async fn end_instance(runner: &mut dyn AnyRunner) {
-    stop_instance(runner).await;
+async fn end_instance(runner: &mut dyn AnyRunner, reason: StopReason) {
+    stop_instance(runner, reason).await;
     if let Err(failure) = runner.renew() {
         report_panic(runner.cell(), "a destructor", &failure);
     }
 }
 
 /// Stops the children, runs `on_stop`, and drops the instance.
-async fn stop_instance(runner: &mut dyn AnyRunner) {
+async fn stop_instance(runner: &mut dyn AnyRunner, reason: StopReason) {
     stop_children(runner).await;
 
-    let stopped = runner.stopped().await;
+    let stopped = runner.stopped(reason).await;
     if let Err(failure) = stopped {
         report_panic(runner.cell(), "on_stop", &failure);
     }
     drop_instance(runner);
+    report_late_failures(runner);
 
     // An actor without children can spawn its first child in `on_stop`.
     stop_children(runner).await;
+}
+
+/// Logs the failures of a stopped instance that `on_error` has not seen. Its children have logged their own.
+fn report_late_failures(runner: &dyn AnyRunner) {
+    for (failure, instance) in runner.cell().sideband().take_failures() {
+        if runner.is_current(instance) && failure.child.is_none() {
+            runner.cell().shared().env().count_failure();
+            tracing::error!(
+                target: "casty::actor::life::recover",
+                actor = %label(&runner.cell().address()),
+                failure = %line(&failure),
+                "the actor has failed while it stopped, so `on_error` does not run"
+            );
+        }
+    }
 }
 
 fn drop_instance(runner: &mut dyn AnyRunner) {

@@ -34,7 +34,7 @@ pub(super) fn handle_signals(runner: &mut dyn AnyRunner) -> BoxFuture<'_, Option
                         return Some(LifeEvent::Failed(failure));
                     }
                 }
-                Signal::Halt(halt) => return Some(LifeEvent::Halted(halt)),
+                Signal::Halt(halt) => return Some(LifeEvent::Halted(halt, StopReason::Stopped)),
                 // This fails if the program no longer waits.
                 Signal::Started { notify, _wait } => _ = notify.send(()),
                 #[cfg(feature = "testkit")]

@@ -31,7 +31,8 @@ pub enum Directive {
     Escalate,
 }
 
-/// Why an actor failed: a handler or a future of the actor panicked, `on_start` failed, or a child escalated its failure.
+/// Why an actor failed: a handler or a future of the actor panicked, it called [`Ctx::fail`](crate::actor::Ctx::fail), `on_start`
+/// failed, or a child escalated its failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Failure {

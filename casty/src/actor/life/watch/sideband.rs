@@ -77,6 +77,20 @@ impl Sideband {
         }
     }
 
+    /// Removes the signals of failures, and returns each with the instance that it was meant for.
+    pub(in crate::actor) fn take_failures(&self) -> Vec<(Failure, u64)> {
+        let mut failures = Vec::new();
+        if let State::Active(active) = &mut *self.0.lock() {
+            for signal in std::mem::take(&mut active.signals) {
+                match signal {
+                    Signal::Failed(failure, instance) => failures.push((failure, instance)),
+                    other => active.signals.push_back(other),
+                }
+            }
+        }
+        failures
+    }
+
     /// Returns whether a signal is waiting.
     pub(in crate::actor) fn has_signal(&self) -> bool {
         matches!(&*self.0.lock(), State::Active(active) if !active.signals.is_empty())

@@ -11,8 +11,7 @@ pub(in crate::actor) enum Signal {
     Terminated(Terminated),
     /// A linked actor has stopped.
     LinkEnded(Terminated),
-    /// A child or a future of the actor failed, so the actor fails too. The number is the instance that owns the child or
-    /// the future.
+    /// A child or a future of the actor failed, or the actor called `Ctx::fail`. The number is the instance that has to fail.
     Failed(Failure, u64),
     /// The actor restarts together with its siblings.
     Halt(Halt),
