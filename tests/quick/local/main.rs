@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod children;
+mod constructors;
 mod cycles;
 mod deadlines;
 mod dropped_errors;

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use super::{Ctx, Home};
 use crate::actor::life::cell::AnyCell;
+use crate::actor::life::constructor::SendConstructor;
 use crate::actor::life::spawn::Parent;
 use crate::actor::{Actor, Spawn, Strategy};
+use crate::base::BoxError;
 
 impl<A: Actor> Ctx<A> {
     /// Spawns a child: an actor that stops before its parent stops or restarts.
@@ -29,6 +31,15 @@ impl<A: Actor> Ctx<A> {
     pub fn spawn_with<B: Actor>(&mut self, make: impl FnMut() -> B + Send + 'static) -> Spawn<B> {
         let parent = self.parent();
         self.system().spawn_with(make).child_of(parent)
+    }
+
+    /// Spawns a child from an async constructor that can fail, like [`ActorSystem::spawn_async`](crate::actor::ActorSystem::spawn_async).
+    pub fn spawn_async<B: Actor, F>(&mut self, make: F) -> Spawn<B>
+    where
+        F: AsyncFnOnce(&mut Ctx<B>) -> Result<B, BoxError> + for<'a> SendConstructor<'a, B> + Clone + Send + 'static,
+    {
+        let parent = self.parent();
+        self.system().spawn_async(make).child_of(parent)
     }
 
     /// Sets which children restart when one of them restarts. The default is [`Strategy::OneForOne`].

@@ -10,6 +10,8 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::ser::Error as _;
 use serde::{Deserializer, Serialize, Serializer};
 
+pub use super::life::constructor::SendConstructor;
+
 /// Returns the future of an `async fn(&mut self)` handler or hook.
 ///
 /// If the future is not `Send`, the compiler reports it at the call of this function and nowhere else, because the signature

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use tokio::task::JoinSet;
 
 use super::cell::AnyCell;
+use super::constructor::Constructor;
 use super::supervision::{Attempts, Family};
 use super::watch::{ActorId, StopReason, Terminated};
 use super::{AsActor, Runner, started_or_failed};
@@ -35,7 +36,7 @@ pub(super) trait AnyRunner: Send {
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
     fn attempts(&mut self) -> Option<&mut Attempts>;
     /// Creates an instance, unless there is one.
-    fn make(&mut self) -> Result<(), Failure>;
+    fn make(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_start`, if the actor has one.
     fn started(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_stop`, if the actor has one.
@@ -95,11 +96,16 @@ impl<A: Actor> AnyRunner for Runner<A> {
         self.factory.as_mut().map(|factory| &mut factory.attempts)
     }
 
-    fn make(&mut self) -> Result<(), Failure> {
-        if let (None, Some(factory)) = (&self.actor, &mut self.factory) {
-            self.actor = Some(caught(|| factory.make())?);
-        }
-        Ok(())
+    fn make(&mut self) -> BoxFuture<'_, Result<(), Failure>> {
+        let Self { actor: actor @ None, factory: Some(factory), ctx, end } = self else { return ready(Ok(())).boxed() };
+        let constructing = async move {
+            *actor = Some(match &mut factory.constructor {
+                Constructor::Plain(make) => make(),
+                Constructor::Async(make) => make(ctx).await?,
+            });
+            Ok(())
+        };
+        AsActor::new(end.cell.waiting_key(), constructing).map(started_or_failed).boxed()
     }
 
     fn started(&mut self) -> BoxFuture<'_, Result<(), Failure>> {

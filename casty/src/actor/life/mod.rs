@@ -2,6 +2,7 @@
 
 mod any;
 pub(super) mod cell;
+pub(super) mod constructor;
 mod end;
 #[cfg(feature = "testkit")]
 pub(crate) mod inspect;
@@ -46,23 +47,23 @@ use super::waits::cycles::Entered;
 use super::{Actor, Ctx, Failure};
 use crate::base::BoxError;
 
-/// Runs an actor from its start to its end.
+/// Runs an actor from its start to its end. Without a first instance, the factory creates one.
 ///
 /// This function returns a future around one struct, because nested `async fn`s would take half as much memory again for
 /// every idle actor. Rare work is boxed for the same reason. Even a [`BoxFuture`] is boxed again, because it takes two words
 /// and a box around it takes only one.
 pub(super) fn run<A: Actor>(
-    actor: A,
+    actor: Option<A>,
     factory: Option<Box<Factory<A>>>,
     cell: Arc<Cell<A>>,
 ) -> impl Future<Output = ()> + Send {
-    if A::HAS_START {
+    if A::HAS_START || actor.is_none() {
         cell.begin_first_start();
     }
     let ctx = Ctx::local(Arc::clone(&cell));
-    let mut runner = Runner { actor: Some(actor), factory, ctx, end: End::new(cell) };
+    let mut runner = Runner { actor, factory, ctx, end: End::new(cell) };
     async move {
-        if A::HAS_START
+        if (A::HAS_START || runner.actor.is_none())
             && !Box::pin(recover::advance(&mut runner, LifePhase::Starting, LifeEvent::MayStart(None))).await
         {
             return;
@@ -105,7 +106,7 @@ impl<A: Actor> Runner<A> {
     }
 }
 
-/// Converts the result of `on_start`.
+/// Converts the result of `on_start` or of a constructor.
 fn started_or_failed(started: Result<Result<(), BoxError>, Box<dyn Any + Send>>) -> Result<(), Failure> {
     match started {
         Ok(started) => started.map_err(|error| Failure::from_text(error.to_string())),

@@ -196,7 +196,7 @@ async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> Lif
 
 /// Creates an instance unless the spawn has done that, and runs its `on_start`. An error says which of the two has failed.
 async fn start_instance(runner: &mut dyn AnyRunner) -> Result<(), (&'static str, Failure)> {
-    runner.make().map_err(|failure| ("the closure of `spawn_with` panicked", failure))?;
+    runner.make().await.map_err(|failure| ("the constructor failed", failure))?;
     runner.started().await.map_err(|failure| ("on_start failed", failure))
 }
 

@@ -15,6 +15,7 @@ use tokio::task::AbortHandle;
 use tracing::{Instrument, Span};
 
 use super::cell::{AnyCell, Attributes, Cell, Local};
+use super::constructor::Constructor;
 use super::stop_limit::with_stop_limit;
 use super::supervision::{Factory, Family};
 use super::watch::{Signal, StopReason};
@@ -91,8 +92,8 @@ impl<A: Actor> Spawn<A> {
         Self::new(shared, Source::Value(actor), capacity)
     }
 
-    pub(in crate::actor) fn with(shared: Arc<Shared>, make: Box<dyn FnMut() -> A + Send>, capacity: usize) -> Self {
-        Self::new(shared, Source::Factory(Box::new(Factory::new(make))), capacity)
+    pub(in crate::actor) fn with(shared: Arc<Shared>, constructor: Constructor<A>, capacity: usize) -> Self {
+        Self::new(shared, Source::Factory(Box::new(Factory::new(constructor))), capacity)
     }
 
     #[cfg(feature = "testkit")]
@@ -381,7 +382,8 @@ impl<A: Actor> Drop for Unstarted<A> {
 
 /// The content of the actor's task.
 enum Instance<A: Actor> {
-    Actor(A, Option<Box<Factory<A>>>),
+    /// An async constructor creates the first instance later.
+    Actor(Option<A>, Option<Box<Factory<A>>>),
     #[cfg(feature = "testkit")]
     StandIn(tokio::sync::mpsc::UnboundedSender<A::Msg>),
 }
@@ -390,11 +392,14 @@ impl<A: Actor> Source<A> {
     /// Creates the first instance.
     fn first_instance(self) -> Result<Instance<A>, SpawnError> {
         Ok(match self {
-            Self::Value(actor) => Instance::Actor(actor, None),
+            Self::Value(actor) => Instance::Actor(Some(actor), None),
             Self::Factory(mut factory) => {
-                let made = catch_unwind(AssertUnwindSafe(|| factory.make()));
+                let Constructor::Plain(make) = &mut factory.constructor else {
+                    return Ok(Instance::Actor(None, Some(factory)));
+                };
+                let made = catch_unwind(AssertUnwindSafe(make));
                 let panicked = |panic| SpawnError::Panicked { reason: Failure::from_panic(panic).reason };
-                Instance::Actor(made.map_err(panicked)?, Some(factory))
+                Instance::Actor(Some(made.map_err(panicked)?), Some(factory))
             }
             #[cfg(feature = "testkit")]
             Self::StandIn(inbox) => Instance::StandIn(inbox),

@@ -27,8 +27,10 @@ use self::dead_letters::DeadLetters;
 use self::directory::{Admission, Directory};
 use super::error::{LookupError, TopicError};
 use super::life::cell::{AnyCell, Cell};
+use super::life::constructor::{Constructor, SendConstructor};
 use super::topic::{Topic, Topics};
-use super::{Actor, ActorRef, Env, Message, Shutdown, ShutdownReport, Spawn, SpawnPool, SystemBuilder};
+use super::{Actor, ActorRef, Ctx, Env, Message, Shutdown, ShutdownReport, Spawn, SpawnPool, SystemBuilder};
+use crate::base::BoxError;
 
 /// A system of actors in this process. Clones refer to the same system. When the last clone is dropped, its actors stop.
 #[derive(Clone)]
@@ -90,7 +92,32 @@ impl ActorSystem {
     /// `make` is called for every instance. After a restart, the references to the actor, its name, its watchers, and the
     /// messages in its mailbox are still valid. Only the failed instance is dropped.
     pub fn spawn_with<A: Actor>(&self, make: impl FnMut() -> A + Send + 'static) -> Spawn<A> {
-        Spawn::with(Arc::clone(&self.shared), Box::new(make), self.shared.mailbox_capacity)
+        Spawn::with(Arc::clone(&self.shared), Constructor::Plain(Box::new(make)), self.shared.mailbox_capacity)
+    }
+
+    /// Spawns an actor from an async constructor that can fail, for example one that opens a connection.
+    ///
+    /// The constructor runs in the actor's task, before `on_start`, and messages wait meanwhile. It gets the actor's context, so it can
+    /// attach streams and spawn children. Each instance calls a new clone of it. An error counts as one of `on_start`:
+    /// [`Spawn::started`] returns it, and with [`Spawn::restarts`], the start is retried.
+    ///
+    /// ```no_run
+    /// # use casty::prelude::*;
+    /// use tokio::net::TcpStream;
+    ///
+    /// struct Link(TcpStream);
+    /// # #[actor] impl Link {}
+    ///
+    /// # async fn example(system: ActorSystem, address: String) -> Result<(), BoxError> {
+    /// let link = system.spawn_async(async move |_ctx| Ok(Link(TcpStream::connect(address).await?))).started().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn spawn_async<A: Actor, F>(&self, make: F) -> Spawn<A>
+    where
+        F: AsyncFnOnce(&mut Ctx<A>) -> Result<A, BoxError> + for<'a> SendConstructor<'a, A> + Clone + Send + 'static,
+    {
+        Spawn::with(Arc::clone(&self.shared), Constructor::of_async(make), self.shared.mailbox_capacity)
     }
 
     /// Prepares an actor whose messages go to a test.

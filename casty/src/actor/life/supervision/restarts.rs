@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::actor::Actor;
+use crate::actor::life::constructor::Constructor;
 use crate::base::{Backoff, ThreadRng};
 
 /// Limits how often an actor may restart, and sets the delay before each restart.
@@ -56,8 +57,8 @@ impl Default for Restarts {
 }
 
 /// Creates the instances of an actor that can restart.
-pub(in crate::actor) struct Factory<A> {
-    make: Box<dyn FnMut() -> A + Send>,
+pub(in crate::actor) struct Factory<A: Actor> {
+    pub(in crate::actor) constructor: Constructor<A>,
     pub(in crate::actor) attempts: Attempts,
 }
 
@@ -73,10 +74,10 @@ pub(in crate::actor) struct Attempts {
 }
 
 impl<A: Actor> Factory<A> {
-    pub(in crate::actor) fn new(make: Box<dyn FnMut() -> A + Send>) -> Self {
+    pub(in crate::actor) fn new(constructor: Constructor<A>) -> Self {
         let attempts =
             Attempts { restarts: Restarts::default(), has_policy: false, start_retries: None, recent: VecDeque::new() };
-        Self { make, attempts }
+        Self { constructor, attempts }
     }
 
     pub(in crate::actor) fn set_restarts(&mut self, restarts: Restarts) {
@@ -87,11 +88,6 @@ impl<A: Actor> Factory<A> {
 
     pub(in crate::actor) fn forbid_start_retries(&mut self) {
         self.attempts.start_retries = None;
-    }
-
-    /// Returns a new instance. This runs the user's code, which may panic.
-    pub(in crate::actor) fn make(&mut self) -> A {
-        (self.make)()
     }
 }
 
