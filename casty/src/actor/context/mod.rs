@@ -13,6 +13,7 @@ mod later;
 pub(crate) mod reminders;
 pub(super) mod stash;
 mod stashing;
+mod streams;
 pub(super) mod timers;
 mod undo;
 mod watching;
