@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod attached;
 mod children;
 mod constructors;
 mod cycles;

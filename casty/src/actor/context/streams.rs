@@ -1,23 +1,37 @@
 //! Turns the items of a stream into messages to an actor.
 
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt};
 use tokio::task::coop::consume_budget;
+use tokio::time::Instant;
 
 use super::later::send_to_self;
 use super::{Ctx, Home};
 use crate::actor::life::cell::{AnyCell, Cell};
 use crate::actor::life::watch::Signal;
-use crate::actor::{Actor, ActorRef, Failure, Handles, Message};
+use crate::actor::system::dropped_errors::ErrorSource;
+use crate::actor::{
+    Actor, ActorRef, ActorTarget, AskError, DeadReason, Env, Failure, Handles, Message, Request, Target,
+};
 use crate::base::{label, line};
+
+/// A stream that waits this long for room causes a warning.
+const LONG_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a stream waits for an entity to handle an item, which is in effect for as long as the instance runs.
+const ENTITY_WAIT: Duration = Duration::from_secs(30 * 86_400);
 
 impl<A: Actor> Ctx<A> {
     /// Sends this actor a message for each item of `stream`, which `then` creates. The next item is taken when there is room for the
     /// message in the mailbox. With another [`Overflow`](crate::Overflow) than the default, the stream is not slowed down, and messages
-    /// without room go to dead letters.
+    /// without room go to dead letters. If the stream can be faster than the actor, use [`attach_stream_with`](Self::attach_stream_with), so
+    /// that other messages don't wait behind a full mailbox.
     ///
     /// If the stream or `then` panics, the actor fails with that panic. The stream is dropped when it ends, and when the actor stops or
     /// restarts. To learn of the end, chain a last item: `stream.map(Some).chain(once(ready(None)))`.
@@ -56,20 +70,57 @@ impl<A: Actor> Ctx<A> {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn attach_stream<S, M>(&mut self, stream: S, mut then: impl FnMut(S::Item) -> M + Send + 'static)
+    pub fn attach_stream<S, M>(&mut self, stream: S, then: impl FnMut(S::Item) -> M + Send + 'static)
     where
         S: Stream<Item: Send> + Send + 'static,
         M: Message,
         A: Handles<M>,
     {
+        self.attach(stream.map(then), |myself, message| {
+            let mut sending = send_to_self(&myself, message);
+            async move {
+                if (&mut sending).now_or_never().is_none() {
+                    wait_for_room(myself.target().env(), A::NAME, sending).await;
+                }
+            }
+        });
+    }
+
+    /// Like [`attach_stream`](Self::attach_stream), but keeps at most `limit` items in the mailbox. The minimum is 1.
+    ///
+    /// Other messages then wait behind few items, however fast the stream is. The stream is read again when the actor takes its next batch of
+    /// messages, so a source that drops items for a slow reader, such as a [`TopicStream`](crate::TopicStream), needs room of its own.
+    /// Small limits cost throughput.
+    pub fn attach_stream_with<S, M>(&mut self, limit: usize, stream: S, then: impl FnMut(S::Item) -> M + Send + 'static)
+    where
+        S: Stream<Item: Send> + Send + 'static,
+        M: Message,
+        A: Handles<M>,
+    {
+        let mut sent = 0;
+        self.attach(stream.map(then), move |myself, message| {
+            sent += 1;
+            if sent < limit {
+                return send_to_self(&myself, message);
+            }
+            sent = 0;
+            send_until_taken(myself, message).boxed()
+        });
+    }
+
+    /// Passes each message to `send` in a task of the actor.
+    fn attach<M: Message, F: Future<Output = ()> + Send>(
+        &mut self,
+        stream: impl Stream<Item = M> + Send + 'static,
+        mut send: impl FnMut(ActorRef<A>, M) -> F + Send + 'static,
+    ) {
         let owner = self.stream_owner();
         let attached = async move {
             let messages = async {
                 let mut stream = pin!(stream);
-                while let Some(item) = stream.next().await {
-                    let message = then(item);
+                while let Some(message) = stream.next().await {
                     let Some(myself) = owner.reference() else { return };
-                    send_to_self(&myself, message).await;
+                    send(myself, message).await;
                     // The stream and the mailbox can both be always ready.
                     consume_budget().await;
                 }
@@ -87,6 +138,45 @@ impl<A: Actor> Ctx<A> {
             Home::Entity(entity) => StreamOwner::Entity(entity.myself.clone()),
         }
     }
+}
+
+/// Finishes a send that has found the mailbox full, and warns once for each type of actor if that takes long.
+async fn wait_for_room(env: &Env, actor: &'static str, sending: BoxFuture<'static, ()>) {
+    let since = Instant::now();
+    sending.await;
+    if since.elapsed() >= LONG_WAIT && env.is_first_warning(actor, "attach_stream") {
+        tracing::warn!(
+            target: "casty::actor::context::later",
+            actor = %label(&actor),
+            "a stream fills the mailbox of its actor, so other senders wait too; limit it with `attach_stream_with`"
+        );
+    }
+}
+
+/// Sends a message, and waits until it and all earlier ones have left the mailbox.
+async fn send_until_taken<A: Handles<M>, M: Message>(myself: ActorRef<A>, message: M) {
+    let ActorTarget::Local(local) = myself.target() else { return ask_entity(&myself, message).await };
+    send_to_self(&myself, message).await;
+
+    // Waiting for a reply would never end if the actor stashes the message.
+    let mut batch = None;
+    poll_fn(|cx| local.cell().mailbox.poll_taken(cx, &mut batch)).await;
+}
+
+/// Asks instead of sending, because the messages of an entity also wait outside of its mailbox. An entity has no stash.
+async fn ask_entity<A: Handles<M>, M: Message>(myself: &ActorRef<A>, message: M) {
+    let env = myself.target().env();
+    let reason = match Request::new(myself.target(), message).timeout(ENTITY_WAIT).await {
+        // The entity has logged its panic.
+        Ok(_) | Err(AskError::Failed) => return,
+        Err(AskError::Handler(_)) => {
+            let source = ErrorSource { actor: A::NAME, name: myself.name(), message: A::message_type() };
+            return env.drop_error(source, &|| format!("a `{}`", std::any::type_name::<A::Error>()));
+        }
+        Err(AskError::Timeout { .. } | AskError::Unknown { .. }) => DeadReason::Unknown,
+        Err(_) => DeadReason::Unavailable,
+    };
+    env.dead_letters().record(reason, A::message_type(), || myself.id().to_string());
 }
 
 /// The actor that a stream is attached to. This doesn't keep the actor running.

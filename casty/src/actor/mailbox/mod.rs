@@ -322,6 +322,15 @@ impl<T: Send + 'static> Mailbox<T> {
         Poll::Pending
     }
 
+    /// Ready when the receiver has taken the messages that were queued at the first poll. `batch` starts as `None`.
+    pub(crate) fn poll_taken(&self, cx: &mut Context<'_>, batch: &mut Option<u64>) -> Poll<()> {
+        let mut queue = self.queue.lock();
+        if queue.items.is_empty() {
+            return Poll::Ready(());
+        }
+        waiting_of(&mut queue.waiting).line.poll_next_batch(cx, batch)
+    }
+
     /// Returns whether the mailbox is closed to new messages.
     pub(crate) fn is_closed(&self) -> bool {
         self.queue.lock().gate.closed
@@ -463,7 +472,9 @@ impl<T: Send + 'static> Mailbox<T> {
     #[cold]
     fn admit(&self, mut queue: MutexGuard<'_, Queue<T>>) {
         let Queue { items, waiting, gate } = &mut *queue;
-        let Some(waiting) = waiting.as_mut().filter(|waiting| !gate.closed && !waiting.line.is_empty()) else { return };
+        let Some(waiting) = waiting.as_mut().filter(|waiting| !gate.closed && waiting.line.awaits_batch()) else {
+            return;
+        };
         let mut wakers = buffers::wakers();
         waiting.admit(self.capacity as usize, items, &mut wakers);
         gate.limit = if waiting.line.is_empty() { self.capacity } else { 0 };

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::collections::VecDeque;
-use std::task::{Context, Waker};
+use std::task::{Context, Poll, Waker};
 
 /// An idle mailbox keeps a line of this size, so that a few senders can wait repeatedly without an allocation.
 const KEPT_BYTES: usize = 512;
@@ -24,6 +24,10 @@ pub(crate) struct Line {
     next: u64,
     /// Every ticket below this one was admitted or cancelled.
     admitted: u64,
+    /// The tasks of bounded streams that wait for the next batch. They hold no message, so they don't make other senders wait.
+    streams: Vec<Waker>,
+    /// Counts the batches for which anyone has waited.
+    batches: u64,
 }
 
 struct Sender {
@@ -103,6 +107,22 @@ impl Line {
         self.senders.is_empty()
     }
 
+    /// Returns whether anyone waits until the receiver takes its next batch.
+    pub(super) fn awaits_batch(&self) -> bool {
+        !self.senders.is_empty() || !self.streams.is_empty()
+    }
+
+    /// Ready when the receiver has taken a batch since the first poll.
+    pub(super) fn poll_next_batch(&mut self, cx: &Context<'_>, batch: &mut Option<u64>) -> Poll<()> {
+        if *batch.get_or_insert(self.batches) != self.batches {
+            return Poll::Ready(());
+        }
+        if !self.streams.iter().any(|waker| waker.will_wake(cx.waker())) {
+            self.streams.push(cx.waker().clone());
+        }
+        Poll::Pending
+    }
+
     /// Notes that no sender waits for room any more, because the mailbox closes. Returns the tasks that have to be woken.
     pub(super) fn release(&mut self) -> Vec<Waker> {
         self.senders.iter_mut().for_each(|sender| sender.kept = None);
@@ -154,9 +174,12 @@ impl Line {
         self.sender(ticket).map(|sender| sender.waker.clone_from(cx.waker())).is_some()
     }
 
-    /// Admits up to `max` senders, and returns how many it admitted.
+    /// Wakes the streams, admits up to `max` senders, and returns how many it admitted.
     #[inline(never)]
     fn admit(&mut self, max: usize, wakers: &mut Vec<Waker>) -> usize {
+        self.batches += 1;
+        wakers.append(&mut self.streams);
+
         let count = self.senders.len().min(max);
         for sender in self.senders.drain(..count) {
             wakers.push(sender.waker);
