@@ -1,5 +1,7 @@
 //! The traits of messages and replies.
 
+use std::sync::Arc;
+
 use crate::codec::described::SelfDescribing;
 use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode, encode_checked};
 use crate::codec::{buffer, stack};
@@ -13,6 +15,10 @@ use crate::state::ShowFields;
     note = "put `#[message]` on its definition; it then gets `Serialize`, `Deserialize` and a wire name"
 )]
 pub trait Message: Send + Sized + 'static {}
+
+/// Lets many actors share one value without copying it. The handler has to be in an `#[actor(local)]`.
+#[diagnostic::do_not_recommend]
+impl<T: ?Sized + Send + Sync + 'static> Message for Arc<T> {}
 
 /// A message that can be sent to another node.
 #[diagnostic::on_unimplemented(

@@ -115,3 +115,28 @@ async fn recipients_of_two_pools_differ() {
     assert_eq!(one.recipient::<Size>(), one.clone().recipient::<Size>());
     assert_ne!(one.recipient::<Size>(), two.recipient::<Size>());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_arc_of_any_type_is_a_message_that_subscribers_share() {
+    use std::sync::Arc;
+
+    struct Reader(Option<Arc<str>>);
+
+    #[actor(local)]
+    impl Reader {
+        #[handler]
+        fn read(&mut self, text: Arc<str>) -> Option<Arc<str>> {
+            self.0.replace(text)
+        }
+    }
+
+    let system = ActorSystem::new("test");
+    let reader = system.spawn(Reader(None)).await.unwrap();
+    let news = system.topic::<Arc<str>>("news").unwrap();
+    news.subscribe(&reader);
+    let text = Arc::from("a long text");
+    news.publish(Arc::clone(&text));
+
+    let received = reader.read(Arc::from("")).await.unwrap().unwrap();
+    assert!(Arc::ptr_eq(&received, &text));
+}
