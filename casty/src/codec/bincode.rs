@@ -114,6 +114,7 @@ fn encode_error(of: &'static str, why: &BincodeError) -> EncodeError {
         BincodeError::Serde(SerdeError::SequenceMustHaveLength) => {
             ("the format needs the length of each map and sequence; remove serde's `flatten`".to_owned(), true)
         }
+        BincodeError::OtherString(why) if why.ends_with(super::NO_RETRY) => (why.clone(), true),
         why => (why.to_string(), false),
     };
     EncodeError { of, why, is_unsupported }

@@ -119,13 +119,14 @@ pub struct EncodeError {
     pub of: &'static str,
     /// The cause.
     pub why: String,
-    /// Whether the value would not read back.
+    /// Whether the value would not read back, or can never be encoded.
     pub(crate) is_unsupported: bool,
 }
 
 impl EncodeError {
     pub(crate) fn new(of: &'static str, why: String) -> Self {
-        Self { of, why, is_unsupported: false }
+        let is_unsupported = why.ends_with(NO_RETRY);
+        Self { of, why, is_unsupported }
     }
 
     /// Creates the error for a `T` with an attribute of serde that casty's format cannot support.
@@ -142,6 +143,9 @@ impl EncodeError {
         self.why == TOO_DEEP
     }
 }
+
+/// Ends the error of a `Serialize` implementation that will always fail for its value. serde passes on only the text.
+pub(crate) const NO_RETRY: &str = "; no retry can succeed";
 
 /// The cause in an [`EncodeError`] for a value that is nested too deeply.
 const TOO_DEEP: &str = "it is nested too deeply";

@@ -83,7 +83,8 @@ pub enum AskError<E = Infallible> {
         what: Payload,
     },
     /// The request can never succeed, because its message would not read back, or the state, an event or the reply of its entity
-    /// would not. [The guide](crate::guide::state#types) lists the causes. Nothing was applied.
+    /// would not. [The guide](crate::guide::state#types) lists the causes. A reference that cannot leave its node is another one. Nothing was
+    /// applied.
     #[error("nothing was applied: {reason}", reason = line(.reason))]
     UnsupportedFormat {
         /// The field, the cause, and what to change.

@@ -52,7 +52,7 @@ pub enum SendError<M> {
     /// The message is nested so deeply that handling it would overflow the stack. It is not returned.
     #[error("cannot send a `{}`: it is nested too deeply; make it flatter, or send it as text", name::<M>())]
     TooDeep,
-    /// The message [would not read back](crate::guide::state#types). It is not returned.
+    /// The message [would not read back](crate::guide::state#types), or has a reference that cannot leave its node. It is not returned.
     #[error("cannot send the message: {reason}", reason = line(.reason))]
     UnsupportedFormat {
         /// The field, the cause, and what to change.

@@ -181,7 +181,7 @@ impl<A: Actor> Cell<A> {
     /// Drops a message like [`displace`](Self::displace) and logs it, where no `Overflow` setting asked for that.
     #[cold]
     pub(in crate::actor) fn displace_and_warn(&self, msg: A::Msg) {
-        self.shared().env().dead_letters().warn(DeadReason::Displaced, A::message_name(&msg), &|| self.address());
+        self.shared().env().dead_letters().warn(DeadReason::Displaced, A::message_name(&msg), &|| self.address(), None);
         self.displace(msg);
     }
 

@@ -13,7 +13,7 @@ use crate::actor::error::AskFailure;
 use crate::actor::error::SendError;
 use crate::actor::scope::{self, Held};
 use crate::actor::system::dead_letters::DeadReason;
-use crate::actor::{Actor, Handles, Message, Rejected, Target};
+use crate::actor::{Actor, Env, Handles, Message, Rejected, Target};
 
 /// A send. It completes when the message is queued. Nothing is sent before the first poll. If it is dropped while it waits
 /// for room, the message is withdrawn.
@@ -110,13 +110,24 @@ pub(in crate::actor) fn deliver<A: Actor, T: Target<A>>(to: T, msg: A::Msg) -> B
     Box::pin(async move {
         let PendingSend { to, ticket, .. } = &mut pending;
         let Err(rejected) = poll_fn(|cx| to.poll_send(cx, &mut msg, ticket)).await else { return };
-        let reason = match rejected {
-            Rejected::Full(_) => DeadReason::NoRoom,
-            Rejected::Closed(_) => DeadReason::Stopped,
-            Rejected::Unavailable { .. } | Rejected::Refused { .. } => DeadReason::Unavailable,
-        };
-        to.env().dead_letters().record(reason, name, || address::<A, T>(to));
+        record_rejected(to.env(), rejected.without_message(), name, &|| address::<A, T>(to));
     })
+}
+
+/// Turns a message that was rejected after its sender had continued into a dead letter.
+pub(in crate::actor) fn record_rejected(
+    env: &Env,
+    rejected: Rejected<()>,
+    message: &'static str,
+    actor: &dyn Fn() -> String,
+) {
+    let (reason, why) = match rejected {
+        Rejected::Full(()) => (DeadReason::NoRoom, None),
+        Rejected::Closed(_) => (DeadReason::Stopped, None),
+        Rejected::Unavailable { reason, .. } => (DeadReason::Unavailable, Some(reason)),
+        Rejected::Refused { failure, .. } => (DeadReason::Unavailable, Some(failure.to_string())),
+    };
+    env.dead_letters().record_because(reason, message, actor, why.as_deref());
 }
 
 /// Cancels the waiting send when it is dropped.

@@ -93,6 +93,16 @@ pub enum Rejected<M> {
 }
 
 impl<M> Rejected<M> {
+    /// Drops the message, and keeps the cause.
+    pub(in crate::actor) fn without_message(self) -> Rejected<()> {
+        match self {
+            Self::Full(_) => Rejected::Full(()),
+            Self::Closed(_) => Rejected::Closed(None),
+            Self::Unavailable { reason, .. } => Rejected::Unavailable { message: None, reason },
+            Self::Refused { failure, .. } => Rejected::Refused { message: None, failure },
+        }
+    }
+
     /// Returns the failure of an ask that was rejected.
     #[cold]
     pub(crate) fn into_failure(self) -> AskFailure {

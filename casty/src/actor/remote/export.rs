@@ -30,7 +30,9 @@ pub enum ExportError {
         actor: &'static str,
     },
     /// Actors of this type work only on their own node.
-    #[error("cannot send a reference to `{actor}` to another node: actors of this type work only on their own node")]
+    #[error(
+        "cannot send a reference to `{actor}` to another node or to an entity: an `#[actor(local)]` or a generic actor works only on its own node"
+    )]
     Local {
         /// The wire name of the actor's type.
         actor: &'static str,

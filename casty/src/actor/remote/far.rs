@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::{Address, ExportError};
 use crate::actor::error::SendError;
 use crate::actor::reference::recipient::{Deliver, Delivery};
+use crate::actor::reference::send::record_rejected;
 use crate::actor::reference::target::Ended;
 use crate::actor::registration::{Outbound, Registry};
 use crate::actor::scope::{self, Held};
@@ -93,12 +94,7 @@ fn send_later<M: WireMessage>((route, message): (Arc<dyn ByteTarget>, Outbound))
     Box::new(move || {
         Box::pin(async move {
             let Err(rejected) = submit(Arc::clone(&route), message).await else { return };
-            let reason = match rejected {
-                Rejected::Full(_) => DeadReason::NoRoom,
-                Rejected::Closed(_) => DeadReason::Stopped,
-                Rejected::Unavailable { .. } | Rejected::Refused { .. } => DeadReason::Unavailable,
-            };
-            route.env().dead_letters().record(reason, type_name::<M>(), || name(&*route));
+            record_rejected(route.env(), rejected.without_message(), type_name::<M>(), &|| name(&*route));
         })
     })
 }

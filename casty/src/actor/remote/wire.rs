@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use serde::de::Error as _;
-use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::exported::Destination;
 use super::home::LocalRoute;
 use super::stand_in::StandIn;
-use super::{Address, RemoteType, exchange, export};
+use super::{Address, ExportError, RemoteType, exchange, export};
 use crate::actor::{Actor, ActorRef, ActorTarget, Recipient, Target, WireMessage};
+use crate::codec::NO_RETRY;
 use crate::codec::sandbox::{self, Purpose};
 
 /// An actor whose references can be put into messages. `#[actor]` implements it.
@@ -33,7 +33,7 @@ impl<A: Addressed> Serialize for ActorRef<A> {
             ActorTarget::Local(local) => export::export(Arc::clone(local.cell()) as _, A::REMOTE),
             ActorTarget::Remote(_) => self.target().address(),
         };
-        address.map_err(S::Error::custom)?.serialize(serializer)
+        address.map_err(without_address::<S::Error>)?.serialize(serializer)
     }
 }
 
@@ -58,7 +58,7 @@ impl<'de, A: Addressed> Deserialize<'de> for ActorRef<A> {
 
 impl<M: WireMessage> Serialize for Recipient<M> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.address().map_err(S::Error::custom)?.serialize(serializer)
+        self.address().map_err(without_address::<S::Error>)?.serialize(serializer)
     }
 }
 
@@ -69,6 +69,16 @@ impl<'de, M: WireMessage> Deserialize<'de> for Recipient<M> {
             Destination::Home(exported) => Arc::new(LocalRoute::new(exported)),
             Destination::Away(route) => route,
         }))
+    }
+}
+
+/// Returns the error for a reference that cannot be encoded.
+#[cold]
+fn without_address<E: serde::ser::Error>(error: ExportError) -> E {
+    match error {
+        // Other actors may stop, and make room.
+        ExportError::TooMany(_) => E::custom(error),
+        _ => E::custom(format_args!("{error}{NO_RETRY}")),
     }
 }
 

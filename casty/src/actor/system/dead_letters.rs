@@ -9,7 +9,7 @@ use tokio::sync::broadcast;
 use super::meters;
 use crate::actor::{Message, Topic};
 use crate::base::meters::Counter;
-use crate::base::{LogThrottle, label};
+use crate::base::{LogThrottle, label, line};
 
 /// How many dead letters are kept for a slow subscriber. After that the subscriber misses the oldest ones, and learns how
 /// many it missed.
@@ -128,9 +128,21 @@ impl DeadLetters {
     /// Counts a dead letter, and publishes it. `actor` is only called for subscribers and for the log.
     #[cold]
     pub(crate) fn record(&self, reason: DeadReason, message: &'static str, actor: impl Fn() -> String) {
+        self.record_because(reason, message, &actor, None);
+    }
+
+    /// Like [`record`](Self::record), with a cause for the log.
+    #[cold]
+    pub(crate) fn record_because(
+        &self,
+        reason: DeadReason,
+        message: &'static str,
+        actor: &dyn Fn() -> String,
+        why: Option<&str>,
+    ) {
         // The other reasons follow from what the program chose: it stopped an actor, or set its `Overflow`.
         if matches!(reason, DeadReason::NoRoom | DeadReason::Unavailable | DeadReason::Unknown) {
-            self.warn(reason, message, &actor);
+            self.warn(reason, message, actor, why);
         }
         if self.count_one(reason) {
             self.publish(DeadLetter { actor: actor(), message, reason });
@@ -139,13 +151,20 @@ impl DeadLetters {
 
     /// Logs a dead letter, unless another one with this reason was logged recently.
     #[cold]
-    pub(in crate::actor) fn warn(&self, reason: DeadReason, message: &'static str, actor: &dyn Fn() -> String) {
+    pub(in crate::actor) fn warn(
+        &self,
+        reason: DeadReason,
+        message: &'static str,
+        actor: &dyn Fn() -> String,
+        why: Option<&str>,
+    ) {
         let Some(not_logged) = self.warnings[reason as usize].lock().admit(1) else { return };
         tracing::warn!(
             target: "casty::actor::dead_letters",
             actor = %label(&actor()),
             message_type = %label(&message),
             reason = %label(&reason.name()),
+            why = %line(&why.unwrap_or_default()),
             not_logged,
             "an accepted message went to dead letters; `ActorSystem::dead_letters` reports all of them"
         );

@@ -7,6 +7,7 @@ mod formats;
 mod linking;
 mod loss;
 mod order;
+mod recipients;
 mod spawning;
 mod streams;
 mod support;
