@@ -268,6 +268,11 @@ impl ByteTarget for Channel {
         Some(self.address.clone())
     }
 
+    fn refusal(&self) -> Option<String> {
+        let is_member = self.hub.links().is_member(self.address.node);
+        (!is_member).then(|| format!("cannot reach {}: its node is down, or has left the cluster", self.address))
+    }
+
     fn stop(&self) {
         self.hub.send_message(self.address.node, &RemoteMessage::Stop { number: self.address.number });
     }

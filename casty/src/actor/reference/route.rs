@@ -138,6 +138,10 @@ impl<A: Registered> Target<A> for Routed<A> {
     fn id(&self) -> ActorId {
         id_of(A::NAME, &*self.route)
     }
+
+    fn __rejection(&self) -> Option<Rejected<()>> {
+        rejection_of(&*self.route)
+    }
 }
 
 impl<A: Registered> RemoteTarget<A> for Routed<A> {
@@ -193,6 +197,18 @@ impl<A: Registered> RemoteTarget<A> for Routed<A> {
     fn address(&self) -> Result<Address, ExportError> {
         Target::address(self)
     }
+
+    fn __rejection(&self) -> Option<Rejected<()>> {
+        rejection_of(&*self.route)
+    }
+}
+
+/// Returns why a route would reject a message, if that is known without sending it.
+pub(in crate::actor) fn rejection_of(route: &dyn ByteTarget) -> Option<Rejected<()>> {
+    if route.is_over() {
+        return Some(Rejected::Closed(None));
+    }
+    route.refusal().map(|reason| Rejected::Unavailable { message: None, reason })
 }
 
 /// Returns the id of the actor that `route` leads to. `actor` is the wire name of its type.

@@ -94,6 +94,10 @@ pub(in crate::actor) fn try_send<A: Handles<M>, T: Target<A>, M: Message>(
 
 #[cold]
 fn hold<A: Actor, T: Target<A>>(to: &T, msg: A::Msg) -> Result<(), Rejected<A::Msg>> {
+    // The handler would otherwise never learn that the actor is gone.
+    if let Some(rejected) = to.__rejection() {
+        return Err(rejected.of(msg));
+    }
     scope::hold((to.clone(), msg), |(to, msg)| release::<A, T>(to, msg)).map_err(|(_, msg)| Rejected::Full(msg))
 }
 

@@ -66,6 +66,12 @@ pub trait Target<A: Actor>: Clone + Send + Sync + 'static {
     fn ended(&self) -> Ended<'_> {
         Box::pin(std::future::pending())
     }
+
+    /// Returns why a message would be rejected, if that is known without sending it.
+    #[doc(hidden)]
+    fn __rejection(&self) -> Option<Rejected<()>> {
+        None
+    }
 }
 
 /// Why a message was not delivered. The message is returned, unless it was consumed.
@@ -90,6 +96,18 @@ pub enum Rejected<M> {
         /// The cause. The box keeps the result of each send small.
         failure: Box<AskFailure>,
     },
+}
+
+impl Rejected<()> {
+    /// Returns the same rejection of a message.
+    pub(in crate::actor) fn of<M>(self, message: M) -> Rejected<M> {
+        match self {
+            Self::Full(()) => Rejected::Full(message),
+            Self::Closed(_) => Rejected::Closed(Some(message)),
+            Self::Unavailable { reason, .. } => Rejected::Unavailable { message: Some(message), reason },
+            Self::Refused { failure, .. } => Rejected::Refused { message: Some(message), failure },
+        }
+    }
 }
 
 impl<M> Rejected<M> {
@@ -161,6 +179,12 @@ pub trait RemoteTarget<A: Actor>: Send + Sync + 'static {
 
     /// [`Target::address`].
     fn address(&self) -> Result<Address, ExportError>;
+
+    /// [`Target::__rejection`].
+    #[doc(hidden)]
+    fn __rejection(&self) -> Option<Rejected<()>> {
+        None
+    }
 }
 
 /// The future of [`RemoteTarget::ended`]. It returns why the actor has stopped.
@@ -261,6 +285,13 @@ impl<A: Actor> Target<A> for ActorTarget<A> {
         match self {
             Self::Local(local) => local.ended(),
             Self::Remote(remote) => Box::pin(end_elsewhere(&**remote)),
+        }
+    }
+
+    fn __rejection(&self) -> Option<Rejected<()>> {
+        match self {
+            Self::Local(local) => local.cell().is_closed().then_some(Rejected::Closed(None)),
+            Self::Remote(remote) => remote.__rejection(),
         }
     }
 }

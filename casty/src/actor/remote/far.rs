@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::{Address, ExportError};
 use crate::actor::error::SendError;
 use crate::actor::reference::recipient::{Deliver, Delivery};
+use crate::actor::reference::route::rejection_of;
 use crate::actor::reference::send::record_rejected;
 use crate::actor::reference::target::Ended;
 use crate::actor::registration::{Outbound, Registry};
@@ -38,6 +39,10 @@ impl Far {
         let message = Outbound { tag: M::TAG, access: Access::Write, body, reply: None, sender: None };
         if !scope::is_nested() {
             return Ok(Some((msg, message)));
+        }
+        // The handler would otherwise never learn that the actor is gone.
+        if let Some(rejected) = rejection_of(&*self.0) {
+            return Err(error(&*self.0, rejected.of(message), msg));
         }
         match scope::hold((Arc::clone(&self.0), message), send_later::<M>) {
             Ok(()) => Ok(None),

@@ -53,4 +53,8 @@ impl ByteTarget for LocalRoute {
     fn address(&self) -> Option<Address> {
         self.0.address()
     }
+
+    fn is_over(&self) -> bool {
+        self.0.has_ended()
+    }
 }
