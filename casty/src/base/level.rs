@@ -132,6 +132,9 @@ impl Level {
     /// The level from which a table records that its group has lost committed entries.
     pub(crate) const RECORDED_LOSSES: u16 = 5;
 
+    /// The level from which the address in a message or in a state may name an entity.
+    pub(crate) const ENTITY_ADDRESSES: u16 = 5;
+
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 

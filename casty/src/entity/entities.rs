@@ -22,13 +22,25 @@ impl RouterRoutes {
     pub(crate) fn new(router: Arc<Router>, types: EntityTypes) -> Self {
         Self { router, types }
     }
+
+    fn path(&self, entity_type: &str, actor: &str, id: EntityId) -> Result<EntityPath, NoEntity> {
+        let declaration = self.types.find(entity_type, actor)?;
+        self.router.register_type(entity_type);
+        Ok(EntityPath::new(self.router.clone(), entity_type, declaration.shards, id))
+    }
 }
 
 impl EntityRoutes for RouterRoutes {
     fn route(&self, entity_type: &str, actor: &str, id: &EntityId) -> Result<Arc<dyn ByteTarget>, NoEntity> {
-        let declaration = self.types.find(entity_type, actor)?;
-        self.router.register_type(entity_type);
-        Ok(Arc::new(EntityPath::new(self.router.clone(), entity_type, declaration.shards, id.clone())))
+        Ok(Arc::new(self.path(entity_type, actor, id.clone())?))
+    }
+
+    fn route_by_tag(&self, entity_type: u32, actor: &str, id: &str) -> Result<Arc<dyn ByteTarget>, NoEntity> {
+        let undeclared = || NoEntity::Undeclared { entity_type: format!("{entity_type:#010x}") };
+        let name = self.types.name(entity_type).ok_or_else(undeclared)?;
+        let mut path = self.path(&name, actor, id.into())?;
+        path.is_from_address = true;
+        Ok(Arc::new(path))
     }
 }
 

@@ -83,6 +83,8 @@ impl<A: Actor> Ctx<A> {
     ///
     /// That holds in the first `on_start` even if the spawner has already dropped its reference. Later, an actor that has lost its last
     /// reference is draining, and a new reference can't revive it.
+    ///
+    /// An entity's reference, and a [`Recipient`](super::Recipient) made from it, reach the entity from any node, and can be stored.
     pub fn myself(&self) -> ActorRef<A> {
         match &self.home {
             Home::Local(cell) => ActorRef::local(cell.reference()),

@@ -65,8 +65,10 @@ impl<A: Actor> Ctx<A> {
                 other.sideband.add(linked(me), || other.id());
             }
             ActorTarget::Remote(other) => {
-                // A target without an address never stops.
-                let Ok(theirs) = other.address() else { return Ok(()) };
+                // An entity, or another target without an address, never stops.
+                let Some(theirs) = other.address().ok().filter(|address| address.entity().is_none()) else {
+                    return Ok(());
+                };
                 let (ours, remote_key) = (export_cell(Arc::clone(me) as _)?, (theirs.node, theirs.number));
                 me.sideband.link_remote(remote_key);
                 let linked = me.shared().env().exchange().map_or(Ok(()), |node| node.link(ours, &theirs));
@@ -89,7 +91,9 @@ impl<A: Actor> Ctx<A> {
                 me.sideband.remove(other.cell().key(), Interest::Link)
             }
             ActorTarget::Remote(other) => {
-                let Ok(theirs) = other.address() else { return false };
+                let Some(theirs) = other.address().ok().filter(|address| address.entity().is_none()) else {
+                    return false;
+                };
                 if let Some(node) = me.shared().env().exchange() {
                     node.unlink(me.number, &theirs);
                 }

@@ -77,9 +77,9 @@ impl<M> fmt::Debug for Recipient<M> {
 }
 
 impl<M: WireMessage> Recipient<M> {
-    /// Creates a recipient that sends through `route`.
-    pub(in crate::actor) fn far(route: Arc<dyn ByteTarget>) -> Self {
-        Self(Arc::new(Far::new(route)))
+    /// Creates a recipient that sends through `route` to the actor at `address`.
+    pub(in crate::actor) fn far(route: Arc<dyn ByteTarget>, address: Address) -> Self {
+        Self(Arc::new(Far::new(route, address)))
     }
 }
 

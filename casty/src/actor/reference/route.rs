@@ -44,6 +44,11 @@ pub trait ByteTarget: Send + Sync + 'static {
         None
     }
 
+    /// Returns the address for a message or a state. `actor` is the wire name of the actor's type.
+    fn export(&self, actor: &'static str) -> Result<Address, ExportError> {
+        self.address().ok_or(ExportError::NoPlace { actor })
+    }
+
     /// Returns the tag of the entity type, if the actor is an entity.
     fn entity_type(&self) -> Option<u32> {
         None
@@ -132,7 +137,7 @@ impl<A: Registered> Target<A> for Routed<A> {
     }
 
     fn address(&self) -> Result<Address, ExportError> {
-        self.route.address().ok_or(ExportError::NoPlace { actor: A::NAME })
+        self.route.export(A::NAME)
     }
 
     fn id(&self) -> ActorId {

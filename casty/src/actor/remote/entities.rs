@@ -12,6 +12,11 @@ use crate::codec::sandbox;
 pub trait EntityRoutes: Send + Sync + 'static {
     /// Returns the route to an entity of the type `entity_type`, whose actor is `actor`.
     fn route(&self, entity_type: &str, actor: &str, id: &EntityId) -> Result<Arc<dyn ByteTarget>, NoEntity>;
+
+    /// Like [`route`](Self::route), for an entity that an [`Address`](super::Address) names by the tag of its type.
+    fn route_by_tag(&self, _entity_type: u32, _actor: &str, _id: &str) -> Result<Arc<dyn ByteTarget>, NoEntity> {
+        Err(NoEntity::NoNode)
+    }
 }
 
 /// Why an entity type cannot be reached, from a handler or from a reference that is decoded.

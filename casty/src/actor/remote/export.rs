@@ -20,12 +20,21 @@ pub enum ExportError {
         /// The name of the system.
         system: String,
     },
-    /// The reference is not to a single actor.
+    /// The reference is not to a single actor or entity.
     #[error(
-        "cannot send a reference to `{actor}` to another node: it is an entity or a pool; send an `EntityRef` or a reference \
-         to a single actor"
+        "cannot send a reference to `{actor}` to another node: it is a pool, or has an idempotency key; send a reference to a single \
+         actor, or an `EntityRef`"
     )]
     NoPlace {
+        /// The wire name of the actor's type.
+        actor: &'static str,
+    },
+    /// Some nodes may not be able to read the address of an entity.
+    #[error(
+        "cannot send a reference to the entity `{actor}` until the upgrade to casty 0.1.5 is finalized: send the `EntityRef` that \
+         `ctx.entity(..)` returns"
+    )]
+    EntityBeforeUpgrade {
         /// The wire name of the actor's type.
         actor: &'static str,
     },

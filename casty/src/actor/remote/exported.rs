@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::relay::{QueuedMessage, Relay, acknowledge};
-use super::{Address, Exchange, export, sender};
+use super::{Address, Exchange, NoEntity, export, sender};
 use crate::actor::life::cell::{AnyCell, Cell, Local};
 use crate::actor::life::watch::Signal;
 use crate::actor::registration::Registry;
@@ -130,15 +130,20 @@ pub trait RemoteType: Send + Sync {
 pub enum Destination {
     /// An actor of this node.
     Home(Arc<dyn Exported>),
-    /// An actor of another node, or a stopped actor.
+    /// An actor of another node, a stopped actor, or an entity.
     Away(Arc<dyn ByteTarget>),
 }
 
 impl Destination {
     /// Resolves an address for a node.
-    pub(super) fn of(exchange: Arc<dyn Exchange>, address: Address) -> Self {
+    pub(super) fn of(exchange: Arc<dyn Exchange>, address: Address) -> Result<Self, NoEntity> {
+        if let Some((entity_type, id)) = address.entity() {
+            let entities = exchange.entities().ok_or(NoEntity::NoNode)?;
+            return entities.route_by_tag(entity_type, &address.actor, id).map(Self::Away);
+        }
+
         let home = (address.node == exchange.node()).then(|| exchange.exported(address.number)).flatten();
-        home.map_or_else(|| Self::Away(exchange.route(address)), Self::Home)
+        Ok(home.map_or_else(|| Self::Away(exchange.route(address)), Self::Home))
     }
 }
 

@@ -18,18 +18,21 @@ use crate::actor::{Access, ActorId, AskFailure, ByteTarget, Rejected, WireMessag
 use crate::codec::{buffer, stack};
 
 /// The target of a [`Recipient`](crate::actor::Recipient) that came in a message.
-pub(in crate::actor) struct Far(Arc<dyn ByteTarget>);
+pub(in crate::actor) struct Far {
+    route: Arc<dyn ByteTarget>,
+    address: Address,
+}
 
 impl Far {
-    pub(in crate::actor) fn new(route: Arc<dyn ByteTarget>) -> Self {
-        Self(route)
+    pub(in crate::actor) fn new(route: Arc<dyn ByteTarget>, address: Address) -> Self {
+        Self { route, address }
     }
 
     /// Encodes a message. Returns `None` if an entity's handler sends it: the message is then held back until the
     /// effects of the handler are committed.
     fn begin<M: WireMessage>(&self, msg: M) -> Result<Option<(M, Outbound)>, SendError<M>> {
         let mut body = buffer();
-        let inside = self.0.env().enter();
+        let inside = self.route.env().enter();
         let encoded = msg.encode(&mut body);
         drop(inside);
         if let Err(error) = encoded {
@@ -41,10 +44,10 @@ impl Far {
             return Ok(Some((msg, message)));
         }
         // The handler would otherwise never learn that the actor is gone.
-        if let Some(rejected) = rejection_of(&*self.0) {
-            return Err(error(&*self.0, rejected.of(message), msg));
+        if let Some(rejected) = rejection_of(&*self.route) {
+            return Err(error(&*self.route, rejected.of(message), msg));
         }
-        match scope::hold((Arc::clone(&self.0), message), send_later::<M>) {
+        match scope::hold((Arc::clone(&self.route), message), send_later::<M>) {
             Ok(()) => Ok(None),
             Err(_too_many) => Err(SendError::Full(msg)),
         }
@@ -54,32 +57,34 @@ impl Far {
 impl<M: WireMessage> Deliver<M> for Far {
     fn try_deliver(&self, msg: M) -> Result<(), SendError<M>> {
         let Some((msg, message)) = self.begin(msg)? else { return Ok(()) };
-        self.0.try_submit(message).map_err(|rejected| error(&*self.0, rejected, msg))
+        self.route.try_submit(message).map_err(|rejected| error(&*self.route, rejected, msg))
     }
 
     fn deliver(&self, msg: M) -> Delivery<'_, M> {
         Box::pin(async move {
             let Some((msg, message)) = self.begin(msg)? else { return Ok(()) };
-            submit(Arc::clone(&self.0), message).await.map_err(|rejected| error(&*self.0, rejected, msg))
+            submit(Arc::clone(&self.route), message).await.map_err(|rejected| error(&*self.route, rejected, msg))
         })
     }
 
     fn id(&self) -> ActorId {
-        match self.0.address() {
-            Some(address) => ActorId::remote(
-                Registry::get_or_load().get(&address.actor).map_or("an actor", |known| known.name),
-                address,
-            ),
-            None => ActorId::named("an actor", self.0.name()),
-        }
+        id_of(&self.address)
     }
 
     fn ended(&self) -> Ended<'_> {
-        self.0.ended()
+        self.route.ended()
     }
 
     fn address(&self) -> Result<Address, ExportError> {
-        self.0.address().ok_or(ExportError::NoPlace { actor: type_name::<M>() })
+        Ok(self.address.clone())
+    }
+}
+
+fn id_of(address: &Address) -> ActorId {
+    let actor = Registry::get_or_load().get(&address.actor).map_or("an actor", |known| known.name);
+    match address.entity() {
+        Some((entity_type, id)) => ActorId::scoped(actor, Some(id), entity_type.into()),
+        None => ActorId::remote(actor, address.clone()),
     }
 }
 
@@ -116,7 +121,7 @@ fn error<M>(route: &dyn ByteTarget, rejected: Rejected<Outbound>, msg: M) -> Sen
 }
 
 fn name(route: &dyn ByteTarget) -> String {
-    route.address().map_or_else(|| "an actor".to_owned(), |address| address.to_string())
+    route.address().map_or_else(|| route.name().unwrap_or("an actor").to_owned(), |address| address.to_string())
 }
 
 /// A ticket in the queue of a route.

@@ -44,7 +44,7 @@ fn address<A: Actor>(reference: &(dyn Any + Send + Sync)) -> Option<Address> {
 pub(super) fn of(shared: &Shared, address: Address) -> Option<Sender> {
     let kind = Registry::get_or_load().get(&address.actor)?.remote?;
     let exchange = shared.env().exchange()?;
-    let reference = kind.reference(Destination::of(exchange, address))?;
+    let reference = kind.reference(Destination::of(exchange, address).ok()?)?;
     // Nobody needs this address. If the handler names this actor as the sender of another message, it passes an
     // `ActorRef`, from which `Sender::new` creates another `Sender`.
     Some(Sender(Arc::new(Inner { reference, address: |_| None })))

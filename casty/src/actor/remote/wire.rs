@@ -64,11 +64,12 @@ impl<M: WireMessage> Serialize for Recipient<M> {
 
 impl<'de, M: WireMessage> Deserialize<'de> for Recipient<M> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let destination = destination(Address::deserialize(deserializer)?).map_err(D::Error::custom)?;
-        Ok(Self::far(match destination {
+        let address = Address::deserialize(deserializer)?;
+        let route = match destination(address.clone()).map_err(D::Error::custom)? {
             Destination::Home(exported) => Arc::new(LocalRoute::new(exported)),
             Destination::Away(route) => route,
-        }))
+        };
+        Ok(Self::far(route, address))
     }
 }
 
@@ -83,11 +84,11 @@ fn without_address<E: serde::ser::Error>(error: ExportError) -> E {
 }
 
 /// Resolves an address for the node or client that is decoding on this thread.
-fn destination(address: Address) -> Result<Destination, &'static str> {
+fn destination(address: Address) -> Result<Destination, String> {
     if sandbox::purpose().is_some() {
         return Ok(Destination::Away(Arc::new(StandIn(Some(address)))));
     }
     let exchange = exchange::current()
         .ok_or("cannot decode an actor reference here: only a node or client can resolve its address")?;
-    Ok(Destination::of(exchange, address))
+    Destination::of(exchange, address).map_err(|error| error.to_string())
 }

@@ -15,6 +15,7 @@ use super::listing::{Ids, ScanError, Scanner};
 use super::stuck::{Stuck, stuck};
 use super::subscribe::Subscription;
 use crate::actor::registration::Outbound;
+use crate::actor::remote::{Address, ExportError};
 use crate::actor::{
     Actor, ByteTarget, Env, Handles, Message, Recipient, Registered, Rejected, Request, Routed, SendRequest, SentTo,
     WireMessage, WireReply, scope,
@@ -277,6 +278,8 @@ pub(in crate::entity) struct EntityPath {
     pub(in crate::entity) id: EntityId,
     /// Whether its requests pass those that wait for the window, as the requests of handlers do.
     pub(in crate::entity) is_urgent: bool,
+    /// Whether it was decoded from an [`Address`]. That proves the level of the cluster, even if this node has not learned it yet.
+    pub(in crate::entity) is_from_address: bool,
 }
 
 impl EntityPath {
@@ -284,7 +287,7 @@ impl EntityPath {
     pub(in crate::entity) fn new(router: Arc<Router>, entity_type: &str, shards: u32, id: EntityId) -> Self {
         let shard = shard_of(id.as_str(), shards);
         let home = home_of(entity_type, shard, id.as_str(), router.families().unwrap_or(1));
-        Self { router, home, entity_type: tag(entity_type), shard, id, is_urgent: false }
+        Self { router, home, entity_type: tag(entity_type), shard, id, is_urgent: false, is_from_address: false }
     }
 
     /// Creates the address of an entity whose family and shard are already known.
@@ -296,7 +299,7 @@ impl EntityPath {
         id: EntityId,
     ) -> Self {
         let home = Home { family, bucket: bucket_of(entity_type, id.as_str()) };
-        Self { router, home, entity_type, shard, id, is_urgent: false }
+        Self { router, home, entity_type, shard, id, is_urgent: false, is_from_address: false }
     }
 
     /// Returns the group of the entity, as far as this node knows.
@@ -408,6 +411,13 @@ impl ByteTarget for EntityPath {
 
     fn ask_timeout(&self) -> Duration {
         self.router.settings.ask_timeout
+    }
+
+    fn export(&self, actor: &'static str) -> Result<Address, ExportError> {
+        if !self.is_from_address && self.router.level() < base::Level::ENTITY_ADDRESSES {
+            return Err(ExportError::EntityBeforeUpgrade { actor });
+        }
+        Ok(Address::of_entity(self.entity_type, actor, &self.id))
     }
 
     fn entity_type(&self) -> Option<u32> {

@@ -34,6 +34,17 @@ impl Poll {
         self.listener = Some(listener);
     }
 
+    #[message]
+    fn myself(&self, ctx: &Ctx<Self>) -> ActorRef<Poll> {
+        ctx.myself()
+    }
+
+    /// Asks a voter to answer, and returns the error of that ask.
+    #[message]
+    async fn invite(&mut self, voter: ActorRef<Voter>, ctx: &mut Ctx<Self>) -> Option<String> {
+        voter.vote(ctx.myself().recipient()).await.err().map(|error| error.to_string())
+    }
+
     /// Returns the error of a send to the listener.
     #[message]
     fn notify(&mut self) -> Option<String> {
@@ -57,6 +68,11 @@ struct Voter;
 
 #[actor(name = "recipients.Voter")]
 impl Voter {
+    #[message]
+    async fn vote(&mut self, poll: Recipient<Answer>) {
+        poll.send(Answer).await.unwrap();
+    }
+
     #[handler]
     fn answer(&mut self, _: Answer) {}
 }
@@ -125,4 +141,67 @@ async fn an_entity_learns_that_the_node_of_an_actor_has_gone() {
 
     let error = polls[cluster.other_than(&[lost])].entity("lunch").notify().await.unwrap();
     assert!(error.as_ref().is_some_and(|error| error.contains("its node is down")), "{error:?}");
+}
+
+async fn wait_for_answers(poll: &EntityRef<Poll>, count: u32) {
+    let answered = async {
+        while poll.answers().await != Ok(count) {
+            tokio::task::yield_now().await
+        }
+    };
+    tokio::time::timeout(DEADLINE, answered).await.expect("all answers arrive");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_recipient_of_an_entity_reaches_it_from_each_node() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    let polls = cluster.entities::<Poll>("poll").await;
+
+    for (number, node) in cluster.live() {
+        let voter = node.spawn(Voter).await.unwrap();
+        assert_eq!(polls[number].entity("lunch").invite(voter).await, Ok(None));
+    }
+    wait_for_answers(&polls[0].entity("lunch"), 3).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_recipient_of_an_entity_survives_a_split_and_a_failover() {
+    let mut cluster = Cluster::start_paused(3, |config| config.groups(1)).await;
+    let polls = cluster.entities::<Poll>("poll").await;
+    polls[0].entity("source").listen(polls[0].entity("lunch").recipient()).await.unwrap();
+
+    cluster.split(1, 64).await;
+    let leader = cluster.leader_of(polls[0].group_of("source"), 0).await;
+    cluster.crash(leader);
+
+    let survivor = &polls[cluster.other_than(&[leader])];
+    assert_eq!(survivor.entity("source").notify().await, Ok(None));
+    wait_for_answers(&survivor.entity("lunch"), 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_address_of_an_entity_keeps_its_bytes_and_its_identity() {
+    let cluster = Cluster::start_paused(1, |config| config).await;
+    let poll = cluster.entities::<Poll>("poll").await[0].entity("lunch");
+    let myself = poll.myself().await.unwrap();
+
+    let bytes = cluster.node(0).export(&myself).unwrap();
+    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    assert_eq!(hex, include_str!("../../../fixtures/level-5/entity-address.txt").trim_end());
+
+    let imported = cluster.node(0).import::<Poll>(&bytes).unwrap();
+    assert_eq!(imported.recipient::<Answer>(), poll.recipient());
+    imported.ask(Answer).await.unwrap();
+    assert_eq!(poll.answers().await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn before_the_upgrade_is_finalized_the_error_recommends_an_entity_ref() {
+    let cluster = Cluster::start_paused(3, |config| config.level_newest(4)).await;
+    let polls = cluster.entities::<Poll>("poll").await;
+    let other = cluster.other_than(&[cluster.leader_of(polls[0].group_of("lunch"), 0).await]);
+    let voter = cluster.node(other).spawn(Voter).await.unwrap();
+
+    let error = polls[other].entity("lunch").invite(voter).await.unwrap().unwrap();
+    assert!(error.contains("`ctx.entity(..)`") && !error.contains("again"), "{error}");
 }
