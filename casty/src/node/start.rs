@@ -252,7 +252,7 @@ fn assemble(
         config.data_dir.is_none() && !config.observer,
     );
     let programs = ProgramExchange::new(core.clone(), entity_types.clone(), replicas.clone());
-    let names = NameService::new(core.clone(), proposals.clone());
+    let names = NameService::new(core.clone(), proposals.clone(), entity_types.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone(), polls.clone());

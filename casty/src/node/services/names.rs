@@ -16,6 +16,7 @@ use crate::actor::remote::{Address, Addressed, Naming};
 use crate::actor::{ActorRef, LookupError, SpawnError};
 use crate::base::{NodeId, NodeKey, deadline, label};
 use crate::codec::{decode, encode};
+use crate::entity::EntityTypes;
 use crate::node::cluster::meta::Names;
 use crate::node::cluster::meta::{Command, Verdict};
 use crate::node::cluster::proposals::Proposals;
@@ -87,13 +88,14 @@ pub(crate) struct NameService {
     core: Arc<Core>,
     proposals: Arc<Proposals>,
     assigned: Arc<Names>,
+    entity_types: EntityTypes,
     /// Set when the cluster has released the names and machines of the node's earlier runs.
     released: OnceCell<()>,
 }
 
 impl NameService {
-    pub(crate) fn new(core: Arc<Core>, proposals: Arc<Proposals>) -> Arc<Self> {
-        Arc::new(Self { core, proposals, assigned: Arc::default(), released: OnceCell::new() })
+    pub(crate) fn new(core: Arc<Core>, proposals: Arc<Proposals>, entity_types: EntityTypes) -> Arc<Self> {
+        Arc::new(Self { core, proposals, assigned: Arc::default(), entity_types, released: OnceCell::new() })
     }
 
     /// Returns the assigned names, as far as this node knows.
@@ -175,8 +177,17 @@ impl<A: Addressed> Lookup<A> {
                 found => return found,
             }
             if !matches!(timeout_at(deadline, changed.changed()).await, Ok(Ok(()))) {
-                return self.look();
+                return self.look().map_err(|error| self.explain(error));
             }
+        }
+    }
+
+    /// Corrects the error if the name is missing only because it is that of a singleton.
+    fn explain(&self, error: LookupError) -> LookupError {
+        let is_singleton = self.names.entity_types.find(&self.name, A::NAME).is_ok_and(|found| found.single);
+        match error {
+            LookupError::NotFound { name, .. } if is_singleton => LookupError::Singleton { name },
+            error => error,
         }
     }
 

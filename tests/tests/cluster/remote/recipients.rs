@@ -205,3 +205,12 @@ async fn before_the_upgrade_is_finalized_the_error_recommends_an_entity_ref() {
     let error = polls[other].entity("lunch").invite(voter).await.unwrap().unwrap();
     assert!(error.contains("`ctx.entity(..)`") && !error.contains("again"), "{error}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lookup_of_a_singleton_says_how_to_get_it() {
+    let cluster = Cluster::start_paused(1, |config| config).await;
+    let _poll = cluster.node(0).singleton::<Poll>("lunch").start().await.unwrap();
+
+    let error = cluster.node(0).lookup::<Poll>("lunch").await.unwrap_err();
+    assert_eq!(error, casty::LookupError::Singleton { name: "lunch".to_owned() });
+}
