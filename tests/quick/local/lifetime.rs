@@ -174,3 +174,13 @@ async fn a_child_that_keeps_running_ends_with_its_parent() {
     drop(parent);
     read.expect(&["child stops", "child dropped", "stops"]).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_errors_of_a_stopped_actor_name_the_drop_of_its_system() {
+    let service = Service { activity: Activity::Nothing, diary: diary().0 };
+    let service = ActorSystem::new("test").spawn(service).started().await.unwrap();
+
+    for error in [service.tick().await.unwrap_err().to_string(), service.try_send(Tick).unwrap_err().to_string()] {
+        assert!(error.contains("keep its `ActorSystem`"), "{error}");
+    }
+}

@@ -36,7 +36,9 @@ pub enum AskError<E = Infallible> {
     #[error("there was no room for the request, and nothing was applied; slow down, or ask again later")]
     MailboxFull,
     /// The actor has stopped, or stopped before it replied.
-    #[error("the actor has stopped, or stopped before it replied: spawn it again, or look it up again")]
+    #[error(
+        "the actor has stopped, or stopped before it replied: spawn it again or look it up again, and keep its `ActorSystem` or `Node`, whose drop stops it"
+    )]
     Stopped,
     /// The actor's `on_start` failed, so the request was not applied. Callers on other nodes get [`Stopped`](Self::Stopped).
     #[error("the actor did not start, and nothing was applied: {reason}; correct the cause, and spawn it again", reason = line(.reason))]

@@ -14,7 +14,7 @@ pub enum SendError<M> {
     #[error("cannot send a `{}`: there is no room; wait for room with `send`, or send it later", name::<M>())]
     Full(M),
     /// The actor has stopped.
-    #[error("cannot send a `{}`: the actor has stopped; spawn it again, or look it up again", name::<M>())]
+    #[error("cannot send a `{}`: the actor has stopped; spawn it again or look it up again, and keep its `ActorSystem` or `Node`, whose drop stops it", name::<M>())]
     Stopped(M),
     /// The actor cannot be reached.
     #[error("cannot send a `{}`: {reason}; it is safe to send it again", name::<M>(), reason = line(.reason))]
