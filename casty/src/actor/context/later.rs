@@ -10,6 +10,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::timers::Timer;
 use super::{Ctx, Home, warn_of_unsupported};
+use crate::actor::generated::RepeatedMessage;
 use crate::actor::life::cell::AnyCell;
 use crate::actor::life::watch::Signal;
 use crate::actor::reference::send::deliver;
@@ -32,7 +33,7 @@ impl<A: Actor> Ctx<A> {
 
     /// Sends `msg` to this actor every `period`. The first message arrives after one period. Missed ticks are skipped; use
     /// [`every_with`](Self::every_with) to change that.
-    pub fn every<M: Message + Clone>(&mut self, period: Duration, msg: impl SentTo<A, Message = M>) -> Timer
+    pub fn every<M: Message + RepeatedMessage>(&mut self, period: Duration, msg: impl SentTo<A, Message = M>) -> Timer
     where
         A: Handles<M>,
     {
@@ -62,8 +63,11 @@ impl<A: Actor> Ctx<A> {
 
     /// Sends `msg` to this actor whenever it has handled no message for the duration `after`. In an entity, it only logs a
     /// warning: use [`after`](Self::after), or `passivate_after` with an `on_stop`.
-    pub fn set_receive_timeout<M: Message + Clone>(&mut self, after: Duration, msg: impl SentTo<A, Message = M>)
-    where
+    pub fn set_receive_timeout<M: Message + RepeatedMessage>(
+        &mut self,
+        after: Duration,
+        msg: impl SentTo<A, Message = M>,
+    ) where
         A: Handles<M>,
     {
         if let Home::Entity(entity) = &self.home {

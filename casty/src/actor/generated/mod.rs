@@ -38,6 +38,18 @@ pub trait ReadFuture<A>: Future + Send {}
 #[diagnostic::do_not_recommend]
 impl<A: Sync, F: Future + Send> ReadFuture<A> for F {}
 
+/// The message of a timer that sends it more than once. Each type that is `Clone` implements this.
+#[diagnostic::on_unimplemented(
+    message = "a timer cannot repeat `{Self}`, because it is not `Clone`",
+    label = "each tick sends a clone of this message",
+    note = "if a method generates the message, write `#[message(derive(Clone))]` on that method",
+    note = "if it is your own type, add `#[derive(Clone)]` to its definition"
+)]
+pub trait RepeatedMessage: Clone {}
+
+#[diagnostic::do_not_recommend]
+impl<M: Clone> RepeatedMessage for M {}
+
 /// A field of a message or of persistent state, or a part of one.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent to another node or stored",
