@@ -18,6 +18,7 @@ mod own_message;
 mod second_block;
 mod source;
 mod stub;
+mod taken_names;
 
 use proc_macro2::TokenStream;
 use quote::ToTokens;
@@ -70,6 +71,14 @@ fn expand_with(args: Args, written: &TokenStream, item: TokenStream, mut errors:
             ),
         );
         return fallback::with_errors(errors.into_error(), model.block.into_token_stream());
+    }
+    let name = &model.ident;
+    model.taken_names = taken_names::taken(&item, name, &[format!("{name}Msg"), format!("{name}Handle")]);
+    for taken in &model.taken_names {
+        errors.add(
+            name,
+            format!("`#[actor]` generates a type `{taken}` for `{name}`: give your own `{taken}` another name"),
+        );
     }
     check::check(&mut model, &mut errors);
     fallback::with_errors(errors.into_error(), expand::actor(&model))

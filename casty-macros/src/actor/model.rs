@@ -21,6 +21,8 @@ pub(crate) struct Model {
     pub(crate) broken: Vec<TokenStream>,
     /// The name of the type. The names of the generated types start with it.
     pub(crate) ident: Ident,
+    /// The names of generated types that the user's own types have taken, which is an error.
+    pub(crate) taken_names: Vec<String>,
     /// The arguments of the attribute.
     pub(crate) args: Args,
     /// The methods that handle messages.
@@ -145,7 +147,7 @@ impl Model {
                 handlers.extend(stub::of(&method, message, &actor, None));
             }
         }
-        Ok(Self { block, broken, ident, args, handlers, hooks, creates, new_args })
+        Ok(Self { block, broken, ident, taken_names: Vec::new(), args, handlers, hooks, creates, new_args })
     }
 
     /// Returns whether the actor has generic parameters.

@@ -133,6 +133,12 @@ impl Item {
         self.attributes().any(|attr| mentions(&attr, name))
     }
 
+    /// Returns whether each of its attributes starts with one of these names.
+    pub(super) fn has_only_attributes(&self, names: &[&str]) -> bool {
+        self.attributes()
+            .all(|attr| attr.into_iter().next().is_some_and(|first| names.iter().any(|name| is_word(&first, name))))
+    }
+
     fn attributes(&self) -> impl Iterator<Item = TokenStream> {
         self.0.windows(2).filter_map(|pair| match pair {
             [pound, TokenTree::Group(attr)] if is_punct(pound, '#') => Some(attr.stream()),

@@ -71,12 +71,17 @@ impl<'a> Names<'a> {
         handle_generics.params.push(syn::parse_quote!(__T));
         let actor = &*model.block.self_ty;
         let at = Span::call_site().located_at(model.ident.span());
+        let generated = |suffix: &str| {
+            let name = format_ident!("{}{suffix}", model.ident, span = at);
+            // With another name, the rest of the program compiles, so that the mistake causes one error.
+            if model.taken_names.iter().any(|taken| name == taken) { format_ident!("{name}OfCasty") } else { name }
+        };
         Self {
             sendable: assume_send(generics.clone(), actor),
             actor,
             at,
-            msg: format_ident!("{}Msg", model.ident, span = at),
-            handle: format_ident!("{}Handle", model.ident, span = at),
+            msg: generated("Msg"),
+            handle: generated("Handle"),
             generics,
             handle_generics,
         }
