@@ -259,7 +259,7 @@ fn is_copied_to_handle(attr: &Attribute) -> bool {
 fn check_form(method: &ImplItemFn) -> syn::Result<()> {
     let sig = &method.sig;
     if !sig.generics.params.is_empty() {
-        let message = "a handler cannot have generic parameters, because it handles one type of message";
+        let message = "a handler cannot have generic parameters, because it handles one type of message: take a concrete type, an enum or a `Box<dyn Trait + Send>`, or write one handler for each type";
         return Err(syn::Error::new_spanned(&sig.generics, message));
     }
     for input in &sig.inputs {

@@ -70,7 +70,9 @@ fn expand_with(args: Args, written: &TokenStream, item: TokenStream, mut errors:
                 "`{name}` already has an `#[actor]` block: move these methods there, because an actor has one block"
             ),
         );
-        return fallback::with_errors(errors.into_error(), model.block.into_token_stream());
+        let mut block = model.block.to_token_stream();
+        block.extend(errors.into_error().map(|errors| stub::report(&errors, &model.block.self_ty)));
+        return block;
     }
     let name = &model.ident;
     model.taken_names = taken_names::taken(&item, name, &[format!("{name}Msg"), format!("{name}Handle")]);
@@ -81,5 +83,32 @@ fn expand_with(args: Args, written: &TokenStream, item: TokenStream, mut errors:
         );
     }
     check::check(&mut model, &mut errors);
-    fallback::with_errors(errors.into_error(), expand::actor(&model))
+    let errors = errors.into_error().map(|errors| stub::report(&errors, &model.block.self_ty));
+    // The errors come last, for the reason that `fallback::with_errors` gives.
+    let mut expanded = expand::actor(&model);
+    expanded.extend(errors);
+    expanded
+}
+
+#[cfg(test)]
+mod tests {
+    use quote::quote;
+
+    use super::*;
+
+    /// The compiler drops repeated errors only in builds that are not incremental, such as those of the `ui-tests`.
+    #[test]
+    fn the_code_for_a_handler_with_a_mistake_has_its_error_once() {
+        for handler in [
+            quote!(
+                fn put<T>(&mut self, value: T) -> T {}
+            ),
+            quote!(
+                fn put(&mut self, value: &str) {}
+            ),
+        ] {
+            let expanded = expand(TokenStream::new(), quote!(impl Cache { #[message] #handler })).to_string();
+            assert_eq!(expanded.matches("compile_error").count(), 1, "{handler}");
+        }
+    }
 }

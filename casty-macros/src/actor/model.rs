@@ -90,7 +90,7 @@ impl Model {
                     let mut stub = None;
                     if let Err(mistake) = &parsed {
                         stub = stub::of(method, message.as_deref(), &actor, Some(mistake));
-                        stub::excuse_arguments(method, mistake);
+                        stub::excuse_arguments(method, mistake, &actor);
                     }
                     let mut handler = errors.take(parsed);
                     if let (Some(handler), Some(at)) = (&mut handler, transient) {

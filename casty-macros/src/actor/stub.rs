@@ -1,7 +1,8 @@
 //! Replaces a handler that has a mistake, so that its callers still find its method and its message.
 
-use quote::{ToTokens, format_ident};
-use syn::{Attribute, FnArg, ImplItemFn, Pat, PatType, ReturnType, Signature, Type, parse_quote};
+use proc_macro2::TokenStream;
+use quote::{ToTokens, format_ident, quote};
+use syn::{Attribute, FnArg, Ident, ImplItemFn, Pat, PatType, ReturnType, Signature, Type, parse_quote};
 
 use super::handler::{Handler, check_owned, mentions, static_text};
 use super::model::last_ident;
@@ -15,7 +16,7 @@ pub(super) fn of(
     actor: &Type,
     mistake: Option<&syn::Error>,
 ) -> Option<Handler> {
-    let unknown = mistake.map(unknown);
+    let unknown = mistake.map(|mistake| unknown(mistake, actor));
     let mut values = Vec::new();
     for input in &method.sig.inputs {
         if let FnArg::Typed(input) = input
@@ -59,7 +60,7 @@ pub(super) fn of(
 }
 
 /// Gives a type that fits any use to each wrong argument, because the body may be written for the type that the error advises.
-pub(super) fn excuse_arguments(method: &mut ImplItemFn, mistake: &syn::Error) {
+pub(super) fn excuse_arguments(method: &mut ImplItemFn, mistake: &syn::Error, actor: &Type) {
     // An editor needs the types for its completions.
     if editor::is_asking() {
         return;
@@ -69,20 +70,34 @@ pub(super) fn excuse_arguments(method: &mut ImplItemFn, mistake: &syn::Error) {
             && is_value(input)
             && check_owned(&input.ty, "").is_err()
         {
-            *input.ty = unknown(mistake);
+            *input.ty = unknown(mistake, actor);
         }
     }
 }
 
-/// Returns a type that depends on an error, and so fits any use. The compiler prints equal errors once.
-fn unknown(mistake: &syn::Error) -> Type {
-    let error = mistake.to_compile_error();
-    // The compiler would take the error itself for `()`.
+/// Returns a type that depends on an error, and so fits any use.
+fn unknown(mistake: &syn::Error, actor: &Type) -> Type {
     if editor::is_asking() {
-        Type::Verbatim(error)
-    } else {
-        parse_quote!(<[(); #error] as ::core::iter::IntoIterator>::Item)
+        return Type::Verbatim(mistake.to_compile_error());
     }
+    // An incremental build would print the error again for each use of a type that contains it.
+    let alias = unknown_alias(actor);
+    parse_quote!(#alias)
+}
+
+/// Reports the errors of an actor in the definition of the type that [`unknown`] names.
+pub(super) fn report(errors: &syn::Error, actor: &Type) -> TokenStream {
+    let errors = errors.to_compile_error();
+    if editor::is_asking() {
+        return errors;
+    }
+    let alias = unknown_alias(actor);
+    // The compiler would take the error itself for `()`.
+    quote!(type #alias = <[(); { #errors 0 }] as ::core::iter::IntoIterator>::Item;)
+}
+
+fn unknown_alias(actor: &Type) -> Ident {
+    last_ident(actor).map_or_else(|| format_ident!("__Unknown"), |name| format_ident!("__Unknown{name}"))
 }
 
 /// Returns whether a message or a reply can have this type of a method.
