@@ -1,10 +1,14 @@
 //! The guide: one page for each topic.
 //!
 //! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`live`], [`testing`],
-//! [`state`], [`deploys`], [`cluster`] and [`mirrors`].
+//! [`state`], [`deploys`], [`cluster`] and [`mirrors`]. If you know another actor library, start with [`switching`].
 
 #[doc = include_str!("docs/actors.md")]
 pub mod actors {}
+
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/switching.md")]
+pub mod switching {}
 
 #[cfg(feature = "cluster")]
 #[doc = include_str!("docs/entities.md")]

@@ -34,7 +34,7 @@ impl<A: Actor> Ctx<A> {
     /// that other messages don't wait behind a full mailbox.
     ///
     /// If the stream or `then` panics, the actor fails with that panic. The stream is dropped when it ends, and when the actor stops or
-    /// restarts. To learn of the end, chain a last item: `stream.map(Some).chain(once(ready(None)))`.
+    /// restarts. Items that are already in the mailbox then go to the next instance. To learn of the end, chain a last item: `stream.map(Some).chain(once(ready(None)))`.
     ///
     /// ```
     /// # use casty::prelude::*;
