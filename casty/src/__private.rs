@@ -15,7 +15,7 @@ pub use crate::actor::generated::{
 };
 pub use crate::actor::invocation::{
     DeferredErr, ErrByDebug, ErrByDisplay, ErrByName, ErrMasked, ErrText, ErrUnmasked, NoError, Replied, drop_err,
-    note_err,
+    is_awaited, note_err,
 };
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,

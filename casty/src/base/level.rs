@@ -135,6 +135,9 @@ impl Level {
     /// The level from which the address in a message or in a state may name an entity.
     pub(crate) const ENTITY_ADDRESSES: u16 = 5;
 
+    /// The level from which a client tells an entity that nobody reads its reply.
+    pub(crate) const MARKED_SENDS: u16 = 5;
+
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 

@@ -65,16 +65,18 @@ pub(crate) fn may_log() -> bool {
     LevelFilter::current() >= LevelFilter::INFO
 }
 
-/// The callers and the context of a request. Most requests have neither, and then it is a null pointer.
+/// The callers and the context of a request. Most asks have neither, and then it is a null pointer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lineage(Option<Arc<Parts>>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Parts {
     callers: Callers,
     context: CallContext,
     span: Option<Span>,
     stored: Option<Work>,
+    /// Whether the request was sent, so that nobody reads its reply.
+    is_send: bool,
 }
 
 impl Lineage {
@@ -84,12 +86,28 @@ impl Lineage {
         if callers.is_none() && context.is_empty() && span.is_none() {
             return Self(None);
         }
-        Self(Some(Arc::new(Parts { callers, context, span, stored: None })))
+        Self(Some(Arc::new(Parts { callers, context, span, stored: None, is_send: false })))
     }
 
     /// Returns the lineage of a post or a run. It never leaves its cell.
     pub(crate) fn of_stored(work: Work, context: CallContext) -> Self {
-        Self(Some(Arc::new(Parts { callers: None, context, span: None, stored: Some(work) })))
+        Self(Some(Arc::new(Parts { callers: None, context, span: None, stored: Some(work), is_send: false })))
+    }
+
+    /// Marks the request as a send or as an ask.
+    #[inline]
+    pub(crate) fn sent(self, is_send: bool) -> Self {
+        if is_send == self.is_send() {
+            return self;
+        }
+        let empty = Parts { callers: None, context: CallContext::NONE, span: None, stored: None, is_send };
+        let parts = self.0.map_or(empty, Arc::unwrap_or_clone);
+        Self(Some(Arc::new(Parts { is_send, ..parts })))
+    }
+
+    #[inline]
+    pub(crate) fn is_send(&self) -> bool {
+        self.0.as_ref().is_some_and(|parts| parts.is_send)
     }
 
     #[inline]

@@ -160,6 +160,7 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
                 Item { content: Content::Guard(_), .. } => return None,
             },
         };
+        self.ctx.set_handles_send(lineage.is_send());
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         let is_transient = A::__IS_TRANSIENT.is_some_and(|is_transient| is_transient(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.

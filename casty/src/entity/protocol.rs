@@ -129,6 +129,18 @@ enum CallHeader<'a> {
         /// The `traceparent` and the `tracestate`.
         trace: Option<(&'a str, &'a str)>,
     },
+    /// Like `Named`, for a request whose reply nobody reads. The name may be empty. Only peers that
+    /// [read it](super::FrameTransport::reads_sends) get this.
+    Sent {
+        sequence: u64,
+        floor: u64,
+        entity: &'a str,
+        tag: u32,
+        read: bool,
+        callers: Vec<Caller>,
+        name: &'a str,
+        trace: Option<(&'a str, &'a str)>,
+    },
 }
 
 impl RegionMessage {
@@ -145,6 +157,11 @@ impl RegionMessage {
                 let (sequence, floor, tag, read) = (*sequence, *floor, *tag, *access == Access::Read);
                 let entity = entity.as_str();
                 let header = match (lineage.callers(), lineage.context().trace(), lineage.context().caller()) {
+                    (callers, trace, name) if lineage.is_send() => {
+                        let name = name.map_or("", |name| name);
+                        let trace = trace.map(|trace| (trace.traceparent(), trace.tracestate()));
+                        CallHeader::Sent { sequence, floor, entity, tag, read, callers: callers.to_vec(), name, trace }
+                    }
                     ([], None, None) => CallHeader::Request { sequence, floor, entity, tag, read },
                     (callers, None, None) => {
                         CallHeader::Nested { sequence, floor, entity, tag, read, callers: callers.to_vec() }
@@ -203,6 +220,10 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
         }
         CallHeader::Named { sequence, floor, entity, tag, read, callers, name, trace } => {
             request(sequence, floor, entity, tag, read, lineage_of(callers, name, trace.unwrap_or_default()))
+        }
+        CallHeader::Sent { sequence, floor, entity, tag, read, callers, name, trace } => {
+            let lineage = lineage_of(callers, name, trace.unwrap_or_default());
+            request(sequence, floor, entity, tag, read, lineage.sent(true))
         }
     };
     Ok(RegionMessage { group: header.group, session: header.session, counter: header.counter, what })

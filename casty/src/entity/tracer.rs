@@ -146,7 +146,8 @@ impl Tracer {
             self.0.propagator.set_parent(&span, parent);
             span
         });
-        request.lineage = Lineage::new(request.lineage.to_callers(), context.traced(None, 0), span);
+        request.lineage =
+            Lineage::new(request.lineage.to_callers(), context.traced(None, 0), span).sent(request.lineage.is_send());
     }
 
     /// Returns the span of a handler or an attempt, and the context of the work that it causes.

@@ -37,6 +37,11 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
         self.level() >= Level::STORIES
     }
 
+    /// Returns whether the peer can read level 5, and so takes requests that are marked as sends.
+    fn reads_sends(&self, _to: NodeKey) -> bool {
+        self.level() >= Level::MARKED_SENDS
+    }
+
     /// Returns whether the peer can read level 2, and so takes the list of the sessions in use.
     fn ends_sessions(&self, _to: NodeKey) -> bool {
         false

@@ -194,6 +194,10 @@ impl FrameTransport for NodeLinks {
         self.supports(to, Capability::CallerNames)
     }
 
+    fn reads_sends(&self, to: NodeKey) -> bool {
+        self.supports(to, Capability::Sends)
+    }
+
     fn ends_sessions(&self, to: NodeKey) -> bool {
         self.supports(to, Capability::SessionEnds)
     }

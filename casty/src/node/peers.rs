@@ -68,6 +68,8 @@ pub(crate) enum Capability {
     Marks,
     /// The question of a monitor whose answer has tagged sections.
     Sections,
+    /// The request to an entity whose reply nobody reads.
+    Sends,
 }
 
 impl Capability {
@@ -81,7 +83,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            Losses | Marks | Sections => 5,
+            Losses | Marks | Sections | Sends => 5,
         }
     }
 }

@@ -137,7 +137,7 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
                 use #casty::replies::*;
                 if let ::core::option::Option::Some(error) = #error {
                     let __text: &dyn ::core::ops::Fn() -> ::std::string::String = #text;
-                    if port.has_caller() {
+                    if #casty::is_awaited(ctx, &port) {
                         #casty::note_err(ctx, #retries, __text);
                     } else {
                         #casty::drop_err(ctx, #message_type, __text);

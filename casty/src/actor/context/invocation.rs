@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::{Ctx, Home};
 use crate::actor::system::dropped_errors::ErrorSource;
-use crate::actor::{Actor, ActorSystem};
+use crate::actor::{Actor, ActorSystem, Port};
 use crate::base::{CallContext, ThreadRng};
 use crate::ledger::{InvocationId, time_of};
 use crate::state::Value;
@@ -83,6 +83,13 @@ fn current_caller() -> Option<String> {
 
 fn random_id() -> InvocationId {
     InvocationId::of(&[&ThreadRng.random::<u128>().to_le_bytes()])
+}
+
+/// Returns whether anything takes the reply to the current message: a caller, or the runner of a reminder or a post. Generated code calls it.
+#[doc(hidden)]
+#[inline]
+pub fn is_awaited<A: Actor, R: Send + 'static>(ctx: &Ctx<A>, port: &Port<R>) -> bool {
+    port.has_caller() && !matches!(&ctx.home, Home::Entity(entity) if entity.handles_send)
 }
 
 /// Takes the `Err` of a handler. With `retries`, a reminder or a post is tried again. Generated code calls it.

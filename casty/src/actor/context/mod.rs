@@ -60,6 +60,8 @@ struct Entity<A: Actor> {
     stop: bool,
     /// Whether the current handler has to be undone.
     undo: bool,
+    /// Whether the current message was sent. It has a port all the same, because the reply is recorded.
+    handles_send: bool,
     existence: Existence,
     /// The events that the current handler has emitted.
     emitted: Emitted,
@@ -73,7 +75,7 @@ impl<A: Actor> Ctx<A> {
     /// Creates the context of an entity. `myself` is a reference that reaches the entity from any node.
     pub(crate) fn for_entity(ledger: Ledger, myself: ActorRef<A>, system: ActorSystem) -> Self {
         let (stop, undo, existence, emitted) = Default::default();
-        let entity = Entity { ledger, myself, system, stop, undo, existence, emitted };
+        let entity = Entity { ledger, myself, system, stop, undo, handles_send: false, existence, emitted };
         let home = Home::Entity(Box::new(entity));
         Self { home, sender: None, extras: None }
     }
@@ -283,6 +285,14 @@ impl<A: Actor> Ctx<A> {
     /// Returns whether `instance` is the current instance.
     pub(super) fn is_current(&self, instance: u64) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.instance == instance)
+    }
+
+    /// Tells an entity whether its next message was sent.
+    #[inline]
+    pub(crate) fn set_handles_send(&mut self, handles_send: bool) {
+        if let Home::Entity(entity) = &mut self.home {
+            entity.handles_send = handles_send;
+        }
     }
 
     pub(crate) fn ledger(&mut self) -> Option<&mut Ledger> {

@@ -334,6 +334,7 @@ impl EntityPath {
             Some(tracer) => tracer
                 .ask(scope::callers(), &Subject { entity_type: self.entity_type, entity: &self.id, tag, body: &body }),
         };
+        let lineage = lineage.sent(reply.is_none());
         NewRequest {
             entity_type: self.entity_type,
             shard: self.shard,

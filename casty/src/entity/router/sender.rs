@@ -61,6 +61,8 @@ impl FrameSender {
                 *lineage = Lineage::from(lineage.to_callers().filter(|_| self.transport.is_later(to)));
             } else if lineage.context().caller().is_some() && !self.transport.reads_caller_names(to) {
                 *lineage = Lineage::new(lineage.to_callers(), lineage.context().called_by(""), None);
+            } else if lineage.is_send() && !self.transport.reads_sends(to) {
+                *lineage = std::mem::take(lineage).sent(false);
             }
         }
         match way {

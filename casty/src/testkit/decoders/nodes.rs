@@ -200,7 +200,7 @@ fn leader() -> LeaderId {
 pub(super) fn calls() -> Vec<Vec<u8>> {
     let body = SmallBytes::from(b"message".to_vec());
     let caller = Caller { entity: "bob".into(), request: RequestId { session: session(), sequence: 7 } };
-    let request = |callers, context| {
+    let request = |callers, context, is_send| {
         let (entity, access, body) = ("alice".into(), Access::Write, body.clone());
         Call::Request(Request {
             sequence: 5,
@@ -209,16 +209,17 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
             tag: 6,
             access,
             body,
-            lineage: Lineage::new(callers, context, None),
+            lineage: Lineage::new(callers, context, None).sent(is_send),
         })
     };
     let calls = [
         Call::Open { leader: leader(), epoch: 2, first: 5, fresh: 6 },
-        request(None, CallContext::NONE),
+        request(None, CallContext::NONE, false),
         Call::Skip { sequence: 5 },
-        request(Some([caller.clone()].into()), CallContext::NONE),
-        request(Some([caller].into()), samples::context().called_by("")),
-        request(None, samples::context()),
+        request(Some([caller.clone()].into()), CallContext::NONE, false),
+        request(Some([caller].into()), samples::context().called_by(""), false),
+        request(None, samples::context(), false),
+        request(None, CallContext::NONE, true),
         Call::InUse { leader: leader(), epoch: 2, sessions: vec![(2, 3)] },
     ];
     let encoded = |what| {

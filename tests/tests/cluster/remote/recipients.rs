@@ -45,6 +45,11 @@ impl Poll {
         voter.vote(ctx.myself().recipient()).await.err().map(|error| error.to_string())
     }
 
+    #[message]
+    fn refuse(&mut self, why: String) -> Result<(), String> {
+        Err(why)
+    }
+
     /// Returns the error of a send to the listener.
     #[message]
     fn notify(&mut self) -> Option<String> {
@@ -213,4 +218,41 @@ async fn a_lookup_of_a_singleton_says_how_to_get_it() {
 
     let error = cluster.node(0).lookup::<Poll>("lunch").await.unwrap_err();
     assert_eq!(error, casty::LookupError::Singleton { name: "lunch".to_owned() });
+}
+
+/// Sends an error from the entity's leader or from another node. Returns the number of lines in the log that show it.
+fn logged_errors(is_from_leader: bool, level: u16) -> usize {
+    let log = Log::default();
+    let _recording = log.record();
+    // Handlers also run on the threads for blocking work.
+    let of_threads = log.clone();
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().start_paused(true).on_thread_start(move || std::mem::forget(of_threads.record()));
+
+    runtime.build().unwrap().block_on(async {
+        let cluster = Cluster::start_paused(3, |config| config.level_newest(level)).await;
+        let polls = cluster.entities::<Poll>("poll").await;
+        let leader = cluster.leader_of(polls[0].group_of("lunch"), 0).await;
+        let sender = if is_from_leader { leader } else { cluster.other_than(&[leader]) };
+        let poll = polls[sender].entity("lunch");
+
+        poll.refuse("the first ask fails".to_owned()).await.unwrap_err();
+        poll.refuse("the send fails".to_owned()).send().await.unwrap();
+        poll.refuse("the second ask fails".to_owned()).await.unwrap_err();
+        assert_eq!(cluster.node(sender).dead_letters().total(), 0);
+    });
+
+    assert!(log.lines_with("ask fails").is_empty());
+    log.lines_with("the send fails").len()
+}
+
+#[test]
+fn an_entity_logs_the_error_of_a_sent_message_from_any_node() {
+    assert_eq!(logged_errors(true, 5), 1);
+    assert_eq!(logged_errors(false, 5), 1);
+}
+
+#[test]
+fn an_earlier_release_gets_a_send_without_its_mark() {
+    assert_eq!(logged_errors(false, 4), 0);
 }
