@@ -151,3 +151,12 @@ async fn the_shutdown_of_a_node_counts_the_failed_on_stop_of_an_entity() {
 
     assert_eq!(cluster.take(0).shutdown().await.failed, 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_counts_the_failure_of_an_actor_that_was_already_told_to_stop() {
+    let system = ActorSystem::new("test");
+    let actor = system.spawn(FailsInOnStop).await.unwrap();
+    actor.stop();
+
+    assert_eq!(system.shutdown().await.failed, 1);
+}

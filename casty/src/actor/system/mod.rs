@@ -234,8 +234,11 @@ impl ActorSystem {
     pub fn shutdown_with<'a>(&'a self, how: &'a Shutdown) -> BoxFuture<'a, ShutdownReport> {
         async move {
             let (how, shared) = (how.clone(), Arc::clone(&self.shared));
+            // An actor can fail before the task of the shutdown first runs.
+            let failed_before = self.shared.env.failures();
             // This fails only if the runtime shuts down, which stops the actors too.
-            tokio::spawn(async move { how.run(&shared).await }).await.unwrap_or_default()
+            let report = tokio::spawn(async move { how.run(&shared).await }).await.unwrap_or_default();
+            ShutdownReport { failed: self.shared.env.failures() - failed_before, ..report }
         }
         .boxed()
     }

@@ -90,7 +90,6 @@ impl Shutdown {
     pub(in crate::actor) async fn run(&self, shared: &Shared) -> ShutdownReport {
         let directory = shared.directory();
         let before = shared.env().dead_letters().total();
-        let failed_before = shared.env().failures();
         directory.admit(Admission::Children);
         let (mut next, mut report) = (Some(0), ShutdownReport::default());
         while let Some(phase) = next.and_then(|from| next_phase(directory, from)) {
@@ -99,7 +98,6 @@ impl Shutdown {
         }
         directory.admit(Admission::Closed);
         report.dead_letters = shared.env().dead_letters().total() - before;
-        report.failed = shared.env().failures() - failed_before;
         report
     }
 
