@@ -210,7 +210,8 @@ impl Registry {
     }
 
     fn new(all: impl IntoIterator<Item = &'static Registration>) -> Self {
-        let (mut types, mut conflicts) = (SmallMap::new(), SmallMap::new());
+        let mut types = SmallMap::new();
+        let mut conflicts = SmallMap::new();
         for one in all {
             let found = match types.insert(one.name, one) {
                 Some(other) => Some(RegistryError::same_name(other, one)),

@@ -400,7 +400,9 @@ fn gather(Recover { from, into, cluster_name, node_id, is_paused, .. }: Recover)
     for source in &sources {
         groups.extend(source.salvage.groups()?);
     }
-    let (mut recovered, mut best, mut held) = (Vec::new(), Vec::new(), SmallMap::<NodeKey, usize>::new());
+    let mut recovered = Vec::new();
+    let mut best = Vec::new();
+    let mut held = SmallMap::<NodeKey, usize>::new();
     for group in groups {
         let (source, report) = recovered_group(group, &sources)?;
         if let Some(source) = source {
