@@ -51,7 +51,7 @@ impl Reading {
         let archive = Archive::new(address)
             .keys(keys.unwrap_or_default())
             .machine_role(uses_role == Some(true))
-            .on_retry(move |error| trouble.set(format!("trying again after: {error}")))
+            .on_retry(move |error| trouble.set_trouble(format!("trying again after: {error}")))
             .on_progress(move |done, all| progress.set(format!("read {done} of {all} objects")));
         Ok(self.timeline.into_iter().fold(archive, Archive::timeline))
     }

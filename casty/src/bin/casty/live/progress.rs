@@ -13,7 +13,14 @@ const QUIET: Duration = Duration::from_secs(2);
 const REPEAT: Duration = Duration::from_secs(10);
 
 /// Prints lines until it is dropped.
-pub(crate) struct Progress(Option<(Sender<String>, JoinHandle<()>)>);
+pub(crate) struct Progress(Option<(Sender<Update>, JoinHandle<()>)>);
+
+enum Update {
+    /// Replaces the line.
+    State(String),
+    /// Is printed once, even if the state changes before the next line is due.
+    Trouble(String),
+}
 
 impl Progress {
     pub(crate) fn start(mut text: String) -> Self {
@@ -21,13 +28,19 @@ impl Progress {
         let printer = thread::Builder::new().spawn(move || {
             let started = Instant::now();
             let (mut printed, mut printed_at) = (String::new(), started);
+            let mut trouble = None;
             loop {
-                let pause = if text == printed { REPEAT } else { QUIET };
+                let pause = if text == printed && trouble.is_none() { REPEAT } else { QUIET };
                 match texts.recv_timeout(pause.saturating_sub(printed_at.elapsed())) {
-                    Ok(next) => text = next,
+                    Ok(Update::State(next)) => text = next,
+                    Ok(Update::Trouble(next)) => {
+                        text.clone_from(&next);
+                        trouble = Some(next);
+                    }
                     Err(RecvTimeoutError::Timeout) => {
-                        note(format_args!("[{}] {text}", span(started.elapsed().as_secs() * 1_000)));
-                        (printed, printed_at) = (text.clone(), Instant::now());
+                        printed = trouble.take().unwrap_or_else(|| text.clone());
+                        printed_at = Instant::now();
+                        note(format_args!("[{}] {printed}", span(started.elapsed().as_secs() * 1_000)));
                     }
                     Err(RecvTimeoutError::Disconnected) => return,
                 }
@@ -37,8 +50,17 @@ impl Progress {
     }
 
     pub(crate) fn set(&self, text: String) {
+        self.send(Update::State(text));
+    }
+
+    /// Like [`set`](Self::set), for a failure that explains why the command is slow.
+    pub(crate) fn set_trouble(&self, text: String) {
+        self.send(Update::Trouble(text));
+    }
+
+    fn send(&self, update: Update) {
         if let Some((sender, _)) = &self.0 {
-            let _ = sender.send(text);
+            let _ = sender.send(update);
         }
     }
 }
