@@ -231,7 +231,7 @@ fn unencodable<M>(error: &EncodeError) -> Rejected<M> {
 
 /// Decodes a message that was encoded but not accepted, to return it to its sender.
 fn decoded<A: Registered>(rejected: Rejected<Outbound>) -> Rejected<A::Msg> {
-    let (message, cause) = split(rejected);
+    let (message, cause) = rejected.into_parts();
     // `decode` is called only once here, because each call is compiled for each actor type.
     let message = message.and_then(|message| A::decode(message.tag, &message.body, Origin::default()).ok());
     match (message, cause) {
@@ -239,15 +239,5 @@ fn decoded<A: Registered>(rejected: Rejected<Outbound>) -> Rejected<A::Msg> {
         (message, Rejected::Refused { failure, .. }) => Rejected::Refused { message, failure },
         (Some(message), Rejected::Full(())) => Rejected::Full(message),
         (message, _) => Rejected::Closed(message),
-    }
-}
-
-/// Returns the message of a rejection, and its cause.
-fn split(rejected: Rejected<Outbound>) -> (Option<Outbound>, Rejected<()>) {
-    match rejected {
-        Rejected::Full(message) => (Some(message), Rejected::Full(())),
-        Rejected::Closed(message) => (message, Rejected::Closed(None)),
-        Rejected::Unavailable { message, reason } => (message, Rejected::Unavailable { message: None, reason }),
-        Rejected::Refused { message, failure } => (message, Rejected::Refused { message: None, failure }),
     }
 }

@@ -114,7 +114,7 @@ pub(in crate::actor) fn deliver<A: Actor, T: Target<A>>(to: T, msg: A::Msg) -> B
     Box::pin(async move {
         let PendingSend { to, ticket, .. } = &mut pending;
         let Err(rejected) = poll_fn(|cx| to.poll_send(cx, &mut msg, ticket)).await else { return };
-        record_rejected(to.env(), rejected.without_message(), name, &|| address::<A, T>(to));
+        record_rejected(to.env(), rejected.into_parts().1, name, &|| address::<A, T>(to));
     })
 }
 

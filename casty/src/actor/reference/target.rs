@@ -111,13 +111,13 @@ impl Rejected<()> {
 }
 
 impl<M> Rejected<M> {
-    /// Drops the message, and keeps the cause.
-    pub(in crate::actor) fn without_message(self) -> Rejected<()> {
+    /// Separates the message from the cause.
+    pub(in crate::actor) fn into_parts(self) -> (Option<M>, Rejected<()>) {
         match self {
-            Self::Full(_) => Rejected::Full(()),
-            Self::Closed(_) => Rejected::Closed(None),
-            Self::Unavailable { reason, .. } => Rejected::Unavailable { message: None, reason },
-            Self::Refused { failure, .. } => Rejected::Refused { message: None, failure },
+            Self::Full(message) => (Some(message), Rejected::Full(())),
+            Self::Closed(message) => (message, Rejected::Closed(None)),
+            Self::Unavailable { message, reason } => (message, Rejected::Unavailable { message: None, reason }),
+            Self::Refused { message, failure } => (message, Rejected::Refused { message: None, failure }),
         }
     }
 

@@ -104,7 +104,7 @@ fn send_later<M: WireMessage>((route, message): (Arc<dyn ByteTarget>, Outbound))
     Box::new(move || {
         Box::pin(async move {
             let Err(rejected) = submit(Arc::clone(&route), message).await else { return };
-            record_rejected(route.env(), rejected.without_message(), type_name::<M>(), &|| name(&*route));
+            record_rejected(route.env(), rejected.into_parts().1, type_name::<M>(), &|| name(&*route));
         })
     })
 }
