@@ -10,25 +10,29 @@ use casty_tests::log::Log;
 use futures_util::{Stream, StreamExt, stream};
 use tokio::time::sleep;
 
-use crate::support::soon;
+use crate::support::{Diary, diary, soon};
 
 const ROWS: u32 = 3000;
 const LIMIT: u32 = 16;
 
-/// Counts the rows that were taken from a stream.
+/// Counts the rows of a stream.
 #[derive(Clone, Default)]
-struct Source(Arc<AtomicU32>);
+struct Source {
+    taken: Arc<AtomicU32>,
+    worked_on: Arc<AtomicU32>,
+}
 
 impl Source {
     fn rows(&self) -> impl Stream<Item = u32> + use<> {
         let source = self.clone();
-        stream::iter(0..ROWS).inspect(move |_| _ = source.0.fetch_add(1, Ordering::Relaxed))
+        stream::iter(0..ROWS).inspect(move |_| _ = source.taken.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Waits as a slow handler does. Returns how many rows the stream is then ahead of this one.
     async fn work_on(&self, row: u32) -> u32 {
         sleep(Duration::from_millis(10)).await;
-        self.0.load(Ordering::Relaxed) - row
+        self.worked_on.fetch_add(1, Ordering::Relaxed);
+        self.taken.load(Ordering::Relaxed) - row
     }
 }
 
@@ -145,4 +149,62 @@ async fn the_limit_holds_in_an_entity() {
 
     cluster.advance(Duration::from_secs(60)).await;
     assert_eq!(import.progress().await, Ok((100, LIMIT)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_streams_do_not_keep_their_actor_running() {
+    struct Reader {
+        notes: Diary,
+    }
+
+    #[actor(local)]
+    impl Reader {
+        fn on_start(&mut self, ctx: &mut Ctx<Self>) -> Result<(), BoxError> {
+            for _ in 0..4 {
+                ctx.attach_stream_with(4, stream::repeat(()), |()| Tick);
+                ctx.attach_stream(stream::repeat(()), |()| Tick);
+            }
+            Ok(())
+        }
+
+        #[message]
+        async fn tick(&mut self) {
+            sleep(Duration::from_millis(10)).await;
+        }
+
+        fn on_stop(&mut self) {
+            self.notes.note("stops");
+        }
+    }
+
+    let system = ActorSystem::new("test");
+    let (notes, mut read) = diary();
+    let reader = system.spawn(Reader { notes }).mailbox(8).await.unwrap();
+    reader.tick().await.unwrap();
+
+    drop(reader);
+    read.expect(&["stops"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_item_that_was_taken_from_a_stream_is_handled_or_counted() {
+    for (limit, drains) in [(None, true), (None, false), (Some(LIMIT as usize), true), (Some(LIMIT as usize), false)] {
+        let system = ActorSystem::new("test");
+        let source = Source::default();
+        let import = system.spawn(Import { source: source.clone(), ..Import::default() }).mailbox(8).await.unwrap();
+        import.begin(limit, false).await.unwrap();
+        soon(import.progress()).await.unwrap();
+
+        if drains {
+            import.drain();
+        } else {
+            import.stop();
+        }
+        import.stopped().await;
+        system.shutdown().await;
+
+        let lost = system.dead_letters().total() as u32;
+        let handled = source.worked_on.load(Ordering::Relaxed);
+        assert_eq!(handled + lost, source.taken.load(Ordering::Relaxed), "{limit:?}, {drains}");
+    }
 }

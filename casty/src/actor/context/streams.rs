@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -11,14 +12,12 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use tokio::task::coop::consume_budget;
 use tokio::time::Instant;
 
-use super::later::send_to_self;
 use super::{Ctx, Home};
 use crate::actor::life::cell::{AnyCell, Cell};
 use crate::actor::life::watch::Signal;
+use crate::actor::reference::send::deliver;
 use crate::actor::system::dropped_errors::ErrorSource;
-use crate::actor::{
-    Actor, ActorRef, ActorTarget, AskError, DeadReason, Env, Failure, Handles, Message, Request, Target,
-};
+use crate::actor::{Actor, ActorRef, AskError, DeadReason, Env, Failure, Handles, Message, Port, Request, Target};
 use crate::base::{label, line};
 
 /// A stream that waits this long for room causes a warning.
@@ -35,6 +34,9 @@ impl<A: Actor> Ctx<A> {
     ///
     /// If the stream or `then` panics, the actor fails with that panic. The stream is dropped when it ends, and when the actor stops or
     /// restarts. Items that are already in the mailbox then go to the next instance. To learn of the end, chain a last item: `stream.map(Some).chain(once(ready(None)))`.
+    ///
+    /// A drain doesn't read the rest of the stream, and an item that is waiting for room becomes a dead letter. To lose nothing, close the
+    /// source first, and drain the actor when the last item arrives.
     ///
     /// ```
     /// # use casty::prelude::*;
@@ -76,20 +78,13 @@ impl<A: Actor> Ctx<A> {
         M: Message,
         A: Handles<M>,
     {
-        self.attach(stream.map(then), |myself, message| {
-            let mut sending = send_to_self(&myself, message);
-            async move {
-                if (&mut sending).now_or_never().is_none() {
-                    wait_for_room(myself.target().env(), A::NAME, sending).await;
-                }
-            }
-        });
+        self.attach(None, stream.map(then));
     }
 
     /// Like [`attach_stream`](Self::attach_stream), but keeps at most `limit` items in the mailbox. The minimum is 1.
     ///
     /// Other messages then wait behind few items, however fast the stream is. The stream is read again when the actor takes its next batch of
-    /// messages, so a source that drops items for a slow reader, such as a [`TopicStream`](crate::TopicStream), needs room of its own.
+    /// messages, so it is up to twice the limit ahead of the handler. A source that drops items for a slow reader, such as a [`TopicStream`](crate::TopicStream), needs room of its own.
     /// Small limits cost throughput.
     pub fn attach_stream_with<S, M>(&mut self, limit: usize, stream: S, then: impl FnMut(S::Item) -> M + Send + 'static)
     where
@@ -97,30 +92,34 @@ impl<A: Actor> Ctx<A> {
         M: Message,
         A: Handles<M>,
     {
-        let mut sent = 0;
-        self.attach(stream.map(then), move |myself, message| {
-            sent += 1;
-            if sent < limit {
-                return send_to_self(&myself, message);
-            }
-            sent = 0;
-            send_until_taken(myself, message).boxed()
-        });
+        self.attach(Some(limit), stream.map(then));
     }
 
-    /// Passes each message to `send` in a task of the actor.
-    fn attach<M: Message, F: Future<Output = ()> + Send>(
-        &mut self,
-        stream: impl Stream<Item = M> + Send + 'static,
-        mut send: impl FnMut(ActorRef<A>, M) -> F + Send + 'static,
-    ) {
+    /// Sends each message from a task of the actor.
+    fn attach<M: Message>(&mut self, limit: Option<usize>, stream: impl Stream<Item = M> + Send + 'static)
+    where
+        A: Handles<M>,
+    {
         let owner = self.stream_owner();
         let attached = async move {
             let messages = async {
                 let mut stream = pin!(stream);
-                while let Some(message) = stream.next().await {
-                    let Some(myself) = owner.reference() else { return };
-                    send(myself, message).await;
+                // An item that is taken after the mailbox has closed would be lost.
+                let mut poll_next = |cx: &mut Context<'_>| match owner.is_closed() {
+                    true => Poll::Ready(None),
+                    false => stream.as_mut().poll_next(cx),
+                };
+                let mut sent = 0;
+                while let Some(message) = poll_fn(&mut poll_next).await {
+                    sent += 1;
+                    match limit {
+                        None => owner.send_or_warn(A::wrap(message, Port::none())).await,
+                        Some(limit) if sent < limit => owner.send(A::wrap(message, Port::none())).await,
+                        Some(_) => {
+                            sent = 0;
+                            owner.send_until_taken(message).await;
+                        }
+                    }
                     // The stream and the mailbox can both be always ready.
                     consume_budget().await;
                 }
@@ -140,8 +139,12 @@ impl<A: Actor> Ctx<A> {
     }
 }
 
-/// Finishes a send that has found the mailbox full, and warns once for each type of actor if that takes long.
-async fn wait_for_room(env: &Env, actor: &'static str, sending: BoxFuture<'static, ()>) {
+/// Finishes a send, and warns once for each type of actor if it waits long for room.
+async fn warn_if_slow(env: &Env, actor: &'static str, mut sending: BoxFuture<'_, ()>) {
+    if (&mut sending).now_or_never().is_some() {
+        return;
+    }
+
     let since = Instant::now();
     sending.await;
     if since.elapsed() >= LONG_WAIT && env.is_first_warning(actor, "attach_stream") {
@@ -151,16 +154,6 @@ async fn wait_for_room(env: &Env, actor: &'static str, sending: BoxFuture<'stati
             "a stream fills the mailbox of its actor, so other senders wait too; limit it with `attach_stream_with`"
         );
     }
-}
-
-/// Sends a message, and waits until it and all earlier ones have left the mailbox.
-async fn send_until_taken<A: Handles<M>, M: Message>(myself: ActorRef<A>, message: M) {
-    let ActorTarget::Local(local) = myself.target() else { return ask_entity(&myself, message).await };
-    send_to_self(&myself, message).await;
-
-    // Waiting for a reply would never end if the actor stashes the message.
-    let mut batch = None;
-    poll_fn(|cx| local.cell().mailbox.poll_taken(cx, &mut batch)).await;
 }
 
 /// Asks instead of sending, because the messages of an entity also wait outside of its mailbox. An entity has no stash.
@@ -186,13 +179,39 @@ enum StreamOwner<A: Actor> {
 }
 
 impl<A: Actor> StreamOwner<A> {
-    /// Returns `None` if the actor takes no more messages. A weak reference would also fail while a starting actor has no references.
-    fn reference(&self) -> Option<ActorRef<A>> {
+    fn is_closed(&self) -> bool {
+        matches!(self, Self::Local { cell, .. } if cell.is_closed())
+    }
+
+    fn send(&self, msg: A::Msg) -> BoxFuture<'_, ()> {
         match self {
-            Self::Local { cell, .. } if cell.is_closed() => None,
-            Self::Local { cell, .. } => Some(ActorRef::local(cell.reference())),
-            Self::Entity(myself) => Some(myself.clone()),
+            Self::Local { cell, .. } => cell.send_from_own_task(msg).boxed(),
+            Self::Entity(myself) => deliver(myself.target().clone(), msg),
         }
+    }
+
+    async fn send_or_warn(&self, msg: A::Msg) {
+        let env = match self {
+            Self::Local { cell, .. } => cell.shared().env(),
+            Self::Entity(myself) => myself.target().env(),
+        };
+        warn_if_slow(env, A::NAME, self.send(msg)).await;
+    }
+
+    /// Sends a message, and waits until it and all earlier ones have left the mailbox.
+    async fn send_until_taken<M: Message>(&self, message: M)
+    where
+        A: Handles<M>,
+    {
+        let cell = match self {
+            Self::Local { cell, .. } => cell,
+            Self::Entity(myself) => return ask_entity(myself, message).await,
+        };
+        self.send(A::wrap(message, Port::none())).await;
+
+        // Waiting for a reply would never end if the actor stashes the message.
+        let mut batch = None;
+        poll_fn(|cx| cell.mailbox.poll_taken(cx, &mut batch)).await;
     }
 
     fn fail(&self, failure: Failure) {

@@ -1,6 +1,7 @@
 //! The cell of a local actor, which all its references share: the mailbox, the reference count, and the task.
 
 use std::any::{Any, TypeId};
+use std::future::poll_fn;
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
@@ -171,6 +172,18 @@ impl<A: Actor> Cell<A> {
         }
     }
 
+    /// Sends a message without a reference, which would keep the actor running while the send waits for room.
+    pub(in crate::actor) async fn send_from_own_task(&self, msg: A::Msg) {
+        let mut waiting = OwnSend { cell: self, ticket: None };
+        let mut msg = Some(msg);
+        match poll_fn(|cx| self.mailbox.poll_send(cx, &mut msg, &mut waiting.ticket)).await {
+            Ok(()) | Err(Refused::Closed(None)) => {}
+            Err(Refused::Closed(Some(msg))) => self.dead_letter(DeadReason::Stopped, A::message_name(&msg)),
+            Err(Refused::Full(msg)) => self.dead_letter(DeadReason::NoRoom, A::message_name(&msg)),
+            Err(Refused::Displaced(msg)) => self.displace(msg),
+        }
+    }
+
     /// Drops an accepted message for which there is no room, and counts it as a dead letter.
     #[cold]
     pub(in crate::actor) fn displace(&self, msg: A::Msg) {
@@ -199,6 +212,20 @@ impl<A: Actor> Cell<A> {
         }
         let local = Local(Arc::clone(self));
         (!self.mailbox.is_closed()).then_some(local)
+    }
+}
+
+/// A send of an actor's own task. Its message becomes a dead letter if the task ends while it waits for room.
+struct OwnSend<'a, A: Actor> {
+    cell: &'a Cell<A>,
+    ticket: Option<u64>,
+}
+
+impl<A: Actor> Drop for OwnSend<'_, A> {
+    fn drop(&mut self) {
+        if let Some(msg) = self.ticket.and_then(|ticket| self.cell.mailbox.cancel(ticket)) {
+            self.cell.dead_letter(DeadReason::Stopped, A::message_name(&msg));
+        }
     }
 }
 
