@@ -12,8 +12,8 @@ use std::task::{Context, Poll};
 use futures_util::future::BoxFuture;
 use tracing::Span;
 
-use super::ActorId;
 use super::error::AskFailure;
+use super::{ActorId, Env};
 use crate::base::{CallContext, Callers, label};
 
 /// How many messages one run of a handler may send. After that, sends fail with `SendError::Full`.
@@ -33,6 +33,12 @@ pub trait Scope: Send + Sync {
 
     /// Returns the entities that wait while the handler waits for an answer.
     fn callers(&self) -> Callers {
+        None
+    }
+
+    /// Returns the environment of the entity's node, which resolves the references that the handler reads from a map.
+    #[doc(hidden)]
+    fn env(&self) -> Option<&Env> {
         None
     }
 

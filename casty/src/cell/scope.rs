@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 
 use super::{HOOK_SHARD, Progress};
+use crate::actor::Env;
 use crate::actor::scope::{Held, Lifetime, Scope};
 use crate::actor::{ActorId, AskFailure};
 use crate::base::{CallContext, Caller, Callers, EntityId, RequestId};
@@ -28,6 +29,7 @@ pub(super) struct CellScope {
     /// The request whose handler is running, the entities that wait for its answer, and the name of its message.
     running: Mutex<Option<(RequestId, Callers, &'static str)>>,
     progress: Arc<Progress>,
+    env: Option<Arc<Env>>,
     /// The version that must be committed before the handler may ask.
     version: AtomicU64,
     /// The number of earlier handlers whose messages must have left before the handler may ask, so that an ask does not
@@ -38,13 +40,14 @@ pub(super) struct CellScope {
 
 impl CellScope {
     /// Creates the scope for the handlers of one cell.
-    pub(super) fn new(id: EntityId, first_hook: RequestId, progress: Arc<Progress>) -> Self {
+    pub(super) fn new(id: EntityId, first_hook: RequestId, progress: Arc<Progress>, env: Option<Arc<Env>>) -> Self {
         Self {
             id,
             first_hook,
             hooks: AtomicU64::new(0),
             running: Mutex::default(),
             progress,
+            env,
             version: AtomicU64::new(0),
             sends: AtomicU64::new(0),
             held: Mutex::default(),
@@ -113,6 +116,10 @@ impl Scope for CellScope {
         self.progress.poll(cx, self.version.load(Ordering::Acquire), self.sends.load(Ordering::Acquire))
     }
 
+    fn env(&self) -> Option<&Env> {
+        self.env.as_deref()
+    }
+
     fn callers(&self) -> Callers {
         let (request, earlier, _) = self.running.lock().clone()?;
         if self.id.as_str().len() > CALLER_ID_BYTES_MAX {
@@ -144,7 +151,7 @@ mod tests {
         RequestId { session: SessionId { origin: NodeKey(1), entity_type: 2, shard: HOOK_SHARD }, sequence: 7 };
 
     fn scope(progress: &Arc<Progress>) -> CellScope {
-        CellScope::new("me".into(), HOOK, progress.clone())
+        CellScope::new("me".into(), HOOK, progress.clone(), None)
     }
 
     #[test]

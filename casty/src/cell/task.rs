@@ -116,7 +116,8 @@ impl CellTask {
         handlers: &'static Handlers,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let scope = Arc::new(CellScope::new(parts.id, parts.first_hook, shared.progress.clone()));
+        let scope =
+            Arc::new(CellScope::new(parts.id, parts.first_hook, shared.progress.clone(), Some(shared.env.clone())));
         let ledger = Ledger::new(scope.clone(), parts.host.clone(), handlers);
         let mut instance = create(ledger, parts.route, parts.system)?;
         let committed = Committed {

@@ -60,7 +60,7 @@ debug_as_display!(ClientEnded);
 pub enum FindError {
     /// No running actor of the cluster has the name.
     #[error(
-        "cannot find an actor with the name `{name}` within {after:?}: spawn it on a node with `.named(\"{name}\")`",
+        "cannot find an actor with the name `{name}` within {after:?}: spawn it on a node with `.named(\"{name}\")`, or use `client.singleton(..)` if it is a singleton",
         name = label(.name)
     )]
     NoSuchActor {

@@ -97,6 +97,10 @@ impl<T> Find<T> {
     async fn find(self) -> Result<T, FindError> {
         let Self { inner, target, within: after, make } = self;
         let found = inner.find(&target, after).await?;
+        if let LookupResult::Type(declaration) = &found {
+            inner.types.add(declaration);
+        }
+
         match (found, target) {
             (LookupResult::TooMany, _) => Err(FindError::TooMany),
             (LookupResult::Nothing, LookupTarget::Actor(name)) => Err(FindError::NoSuchActor { name, after }),

@@ -13,6 +13,7 @@ use super::ClientEnded;
 use super::cluster::{Arrival, ClusterChoice};
 use super::counts::Counts;
 use super::links::ClientLinks;
+use super::types::FoundTypes;
 use crate::actor::ActorSystem;
 use crate::base::{GroupId, NodeKey, label, line};
 use crate::codec::DecodeError;
@@ -28,6 +29,7 @@ pub(super) struct Inner {
     pub(super) links: Arc<ClientLinks>,
     pub(super) router: Arc<Router>,
     pub(super) hub: Arc<Hub>,
+    pub(super) types: Arc<FoundTypes>,
     pub(super) calls: Calls,
     pub(super) counts: Counts,
     /// The cluster to which the client has connected.
@@ -65,6 +67,7 @@ impl Inner {
         let arrival = self.cluster.lock().arrived(cluster_id, Instant::now());
         match arrival {
             Arrival::Stay => {
+                self.links.remember_level();
                 self.router.set_families(groups);
                 self.welcomed.send_replace(true);
             }
@@ -81,6 +84,7 @@ impl Inner {
                     cluster = format!("{cluster_id:016x}"),
                     "the nodes have founded a new cluster, without the state of the one before; this client joins it"
                 );
+                self.links.remembered_level.store(0, Ordering::Release);
                 self.introduce();
             }
             Arrival::Move => self.end(ClientEnded::OtherCluster),
@@ -108,7 +112,13 @@ impl Inner {
             }
             GatewayMessage::Patience { millis } => self.router.set_patience(Duration::from_millis(millis)),
             GatewayMessage::TakesCalls => *self.counts.receiver.lock() = Some(from),
-            GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
+            GatewayMessage::Level(level) => {
+                self.links.level.store(level, Ordering::Release);
+                // On a new connection, the node has not named its cluster yet.
+                if self.links.is_attached() {
+                    self.links.remember_level();
+                }
+            }
             GatewayMessage::LookupResult { id, found } => self.calls.answered(from, id, found),
             GatewayMessage::Groups { id, groups } => self.calls.answered(from, id, groups),
             GatewayMessage::GroupRecovered { id, recovered } => self.calls.answered(from, id, recovered),

@@ -21,6 +21,8 @@ pub(super) struct ClientLinks {
     attached: AtomicBool,
     /// The level of the cluster, as the node of the current connection has reported it.
     pub(super) level: AtomicU16,
+    /// The highest level that the cluster has had. It stays while the client looks for another node.
+    pub(super) remembered_level: AtomicU16,
     pub(super) catch_up: CatchUp,
 }
 
@@ -43,6 +45,11 @@ impl ClientLinks {
     /// Returns the value of [`set_attached`](Self::set_attached).
     pub(super) fn is_attached(&self) -> bool {
         self.attached.load(Ordering::Acquire)
+    }
+
+    /// Remembers the reported level, because the node belongs to the client's cluster.
+    pub(super) fn remember_level(&self) {
+        self.remembered_level.fetch_max(self.level.load(Ordering::Acquire), Ordering::AcqRel);
     }
 
     /// Counts a frame with replies of entities, which may lead to a direct connection.
@@ -122,6 +129,10 @@ impl FrameTransport for ClientLinks {
 
     fn level(&self) -> u16 {
         self.level.load(Ordering::Acquire)
+    }
+
+    fn reached_level(&self) -> u16 {
+        self.level().max(self.remembered_level.load(Ordering::Acquire))
     }
 
     fn reconnect(&self) {

@@ -9,6 +9,7 @@ mod find;
 mod group_recovery;
 mod inner;
 mod links;
+mod types;
 
 use std::fmt;
 use std::ops::Deref;
@@ -30,10 +31,12 @@ pub use group_recovery::{recover_group, recover_lost_groups};
 
 use self::inner::{Dispatch, Inner};
 use self::links::ClientLinks;
+use self::types::FoundTypes;
 use crate::actor::remote::Addressed;
 use crate::actor::{ActorRef, ActorSystem, FromId, Registered, ShutdownReport};
 use crate::base::NodeId;
 use crate::codec::{DecodeError, EncodeError, decode, encode};
+use crate::entity::RouterRoutes;
 use crate::entity::{Declaration, Entities, EntityRef, LAST_SENDS_MAX, Regions, Router, RouterSettings};
 use crate::net::{GatewayLink, Member, Settings};
 use crate::node::{Calls, LookupResult, LookupTarget, incarnation};
@@ -128,11 +131,14 @@ impl Client {
             RouterSettings { window, ask_timeout, tracer: config.tracer.clone(), ..RouterSettings::default() };
         let router = Router::new(me, links.clone(), Arc::<Regions>::default(), router_settings, system.env().clone());
         let hub = Hub::new(me, links.clone(), &system);
+        let types = Arc::<FoundTypes>::default();
+        hub.set_entity_routes(Arc::new(RouterRoutes::new(router.clone(), types.clone())));
         let inner = Arc::new(Inner {
             system,
             links,
             router,
             hub,
+            types,
             // Each process of a client has another key.
             calls: Calls::counting_from(0),
             cluster: Default::default(),
@@ -156,6 +162,8 @@ impl Client {
 
     /// Finds an entity type that a node has [started](crate::cluster::Node::entities). The look-up waits for a type that does
     /// not exist yet.
+    ///
+    /// From then on, replies and messages to this client can contain references to entities of that type.
     pub fn entities<A: Registered + Persistent + FromId>(&self, name: impl Into<String>) -> Find<Entities<A>> {
         Find::new(self.inner.clone(), LookupTarget::Type(name.into()), |inner, name, found| {
             let Declaration { shards, store, .. } = declared::<A>(name, found, false)?;

@@ -11,22 +11,41 @@ use crate::actor::remote::{EntityRoutes, NoEntity, entity};
 use crate::actor::{ByteTarget, Registered};
 use crate::base::EntityId;
 
-/// Routes from a node to the entities of all types that it knows.
+/// The entity types that a node or a client knows.
+pub(crate) trait KnownTypes: Send + Sync + 'static {
+    /// Returns the name of the type with this tag.
+    fn name_of(&self, tag: u32) -> Option<String>;
+
+    /// Returns the number of shards of a type, if `actor` is its actor.
+    fn shards_of(&self, name: &str, actor: &str) -> Result<u32, NoEntity>;
+}
+
+impl KnownTypes for EntityTypes {
+    fn name_of(&self, tag: u32) -> Option<String> {
+        self.name(tag)
+    }
+
+    fn shards_of(&self, name: &str, actor: &str) -> Result<u32, NoEntity> {
+        Ok(self.find(name, actor)?.shards)
+    }
+}
+
+/// Routes from a node or a client to the entities of all types that it knows.
 pub(crate) struct RouterRoutes {
     router: Arc<Router>,
-    types: EntityTypes,
+    types: Arc<dyn KnownTypes>,
 }
 
 impl RouterRoutes {
     /// Creates the routes to entities of these types through `router`.
-    pub(crate) fn new(router: Arc<Router>, types: EntityTypes) -> Self {
+    pub(crate) fn new(router: Arc<Router>, types: Arc<dyn KnownTypes>) -> Self {
         Self { router, types }
     }
 
     fn path(&self, entity_type: &str, actor: &str, id: EntityId) -> Result<EntityPath, NoEntity> {
-        let declaration = self.types.find(entity_type, actor)?;
+        let shards = self.types.shards_of(entity_type, actor)?;
         self.router.register_type(entity_type);
-        Ok(EntityPath::new(self.router.clone(), entity_type, declaration.shards, id))
+        Ok(EntityPath::new(self.router.clone(), entity_type, shards, id))
     }
 }
 
@@ -37,7 +56,7 @@ impl EntityRoutes for RouterRoutes {
 
     fn route_by_tag(&self, entity_type: u32, actor: &str, id: &str) -> Result<Arc<dyn ByteTarget>, NoEntity> {
         let undeclared = || NoEntity::Undeclared { entity_type: format!("{entity_type:#010x}") };
-        let name = self.types.name(entity_type).ok_or_else(undeclared)?;
+        let name = self.types.name_of(entity_type).ok_or_else(undeclared)?;
         let mut path = self.path(&name, actor, id.into())?;
         path.is_from_address = true;
         Ok(Arc::new(path))
@@ -60,8 +79,8 @@ impl<A: Registered> Serialize for EntityRef<A> {
     }
 }
 
-/// Reads a reference that works on the node that decodes it. Decoding fails outside of a node, and on a node that does
-/// not know the entity type.
+/// Reads a reference that works on the node or the client that decodes it. Decoding fails elsewhere, on a node that does not know the
+/// entity type, and on a client that has not looked it up.
 impl<'de, A: Registered> Deserialize<'de> for EntityRef<A> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let EncodedRef { entity_type, id } = EncodedRef::<Arc<str>>::deserialize(deserializer)?;

@@ -55,7 +55,7 @@ pub use api::subscribe::Subscription;
 pub(crate) use builds::{Build, LeftOut, quoted};
 pub(crate) use crowding::Crowding;
 pub(crate) use doubts::{check_flows, warn_of_types};
-pub(crate) use entities::RouterRoutes;
+pub(crate) use entities::{KnownTypes, RouterRoutes};
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;
 pub(crate) use inspector::Inspector;

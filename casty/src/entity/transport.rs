@@ -52,6 +52,12 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
         0
     }
 
+    /// Like [`level`](Self::level), but also while a client has no connection.
+    #[doc(hidden)]
+    fn reached_level(&self) -> u16 {
+        self.level()
+    }
+
     /// Returns whether the peer is connected, so that frames can leave if its queue has room.
     fn is_linked(&self, to: NodeKey) -> bool;
 

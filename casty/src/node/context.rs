@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::ClusterTopic;
 use super::inner::Inner;
 use crate::actor::registration::Outbound;
+use crate::actor::remote::{Address, ExportError};
 use crate::actor::remote::{ClusterTopicError, NoEntity};
 use crate::actor::{Actor, ActorSystem, ByteTarget, Ctx, Env, FromId, Registered, Rejected, WireMessage};
 use crate::base::EntityId;
@@ -175,6 +176,10 @@ impl ByteTarget for Unreachable {
 
     fn name(&self) -> Option<&str> {
         Some(self.id.as_str())
+    }
+
+    fn export(&self, actor: &'static str) -> Result<Address, ExportError> {
+        Err(ExportError::Unreachable { actor, why: self.why.to_string() })
     }
 
     fn refusal(&self) -> Option<String> {

@@ -221,7 +221,7 @@ fn assemble(
     let regions = Arc::<Regions>::default();
     let core = assemble_core(config, cluster, &entity_types, system, seed, stores, regions.clone());
     let hub = Hub::new(me, core.links().clone(), core.system());
-    hub.set_entity_routes(Arc::new(RouterRoutes::new(core.router().clone(), entity_types.clone())));
+    hub.set_entity_routes(Arc::new(RouterRoutes::new(core.router().clone(), Arc::new(entity_types.clone()))));
     let replication = config.effective_replication();
     let terms =
         Terms { size: config.founders(), groups: config.groups_per_founder, replicas: replication.replicas as u8 };

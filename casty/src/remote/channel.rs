@@ -57,7 +57,7 @@ enum NotSent {
 impl Channel {
     pub(super) fn new(hub: Arc<Hub>, address: Address) -> Self {
         // Actors of this node that still run are reached without a channel, so this actor has stopped.
-        let ended = address.node == hub.me();
+        let ended = address.node == hub.me() || hub.stopped.lock().contains((address.node, address.number));
         Self { hub, address, state: Mutex::new(State { ended, ..State::default() }) }
     }
 

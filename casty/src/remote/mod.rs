@@ -16,6 +16,7 @@ mod linked;
 mod links;
 pub(crate) mod protocol;
 mod spawning;
+mod stopped;
 mod streams;
 mod topics;
 mod watches;

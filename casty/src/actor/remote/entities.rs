@@ -29,7 +29,7 @@ pub enum NoEntity {
     /// The node does not know the entity type.
     #[error(
         "cannot reach an entity: this node does not know the entity type `{entity_type}`; if no node has started it, \
-         start it with `node.entities(..)`, and otherwise try again",
+         start it with `node.entities(..)`, and otherwise try again; a client must first find it with `client.entities(..)`",
         entity_type = label(.entity_type)
     )]
     Undeclared {

@@ -110,7 +110,9 @@ impl Drop for EncodingReply {
 
 /// Returns the node or client for which this thread is decoding.
 pub(super) fn current() -> Option<Arc<dyn Exchange>> {
-    CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
+    let entered = CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten();
+    // The handler of an entity decodes the values of its maps when it reads them.
+    entered.or_else(|| crate::actor::scope::current()?.env()?.exchange())
 }
 
 /// Marks its thread as decoding for a node, until it is dropped. References in the decoded value then belong to that

@@ -38,6 +38,14 @@ pub enum ExportError {
         /// The wire name of the actor's type.
         actor: &'static str,
     },
+    /// The reference leads to no entity.
+    #[error("cannot send a reference to the entity `{actor}`: {why}")]
+    Unreachable {
+        /// The wire name of the actor's type.
+        actor: &'static str,
+        /// Why its entity type cannot be reached.
+        why: String,
+    },
     /// Actors of this type work only on their own node.
     #[error(
         "cannot send a reference to `{actor}` to another node or to an entity: an `#[actor(local)]` or a generic actor works only on its own node"

@@ -415,7 +415,7 @@ impl ByteTarget for EntityPath {
     }
 
     fn export(&self, actor: &'static str) -> Result<Address, ExportError> {
-        if !self.is_from_address && self.router.level() < base::Level::ENTITY_ADDRESSES {
+        if !self.is_from_address && self.router.reached_level() < base::Level::ENTITY_ADDRESSES {
             return Err(ExportError::EntityBeforeUpgrade { actor });
         }
         Ok(Address::of_entity(self.entity_type, actor, &self.id))

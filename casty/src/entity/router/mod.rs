@@ -256,6 +256,11 @@ impl Router {
         self.sender.transport.level()
     }
 
+    /// Like [`level`](Self::level), but also while a client has no connection.
+    pub(super) fn reached_level(&self) -> u16 {
+        self.sender.transport.reached_level()
+    }
+
     /// Returns the origin under which requests leave.
     pub(crate) fn origin(&self) -> NodeKey {
         NodeKey(self.origin.load(Ordering::Acquire))
@@ -578,7 +583,13 @@ impl Router {
                         AskFailure::Unknown { .. } | AskFailure::Timeout { .. } => DeadReason::Unknown,
                         _ => DeadReason::Unavailable,
                     };
-                    self.env.dead_letters().record(reason, "a message to an entity", || entity.to_string());
+                    let why = failure.to_string();
+                    self.env.dead_letters().record_because(
+                        reason,
+                        "a message to an entity",
+                        &|| entity.to_string(),
+                        Some(&why),
+                    );
                 }
             }
         }

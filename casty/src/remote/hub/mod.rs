@@ -30,6 +30,7 @@ use crate::remote::protocol::{
     decode_published,
 };
 use crate::remote::spawning::{self, Refusal};
+use crate::remote::stopped::StoppedActors;
 use crate::remote::streams::Streams;
 use crate::remote::topics::{self, Topics};
 use crate::remote::watches::Watches;
@@ -48,6 +49,7 @@ pub(crate) struct Hub {
     pub(in crate::remote) linked: Linked,
     pub(in crate::remote) streams: Streams,
     pub(in crate::remote) topics: Topics,
+    pub(in crate::remote) stopped: Mutex<StoppedActors>,
     backlog: Backlog,
     /// Limits how many actors are spawned for other nodes at the same time.
     pub(in crate::remote) spawns: Arc<Semaphore>,
@@ -78,6 +80,7 @@ impl Hub {
             linked: Linked::default(),
             streams: Streams::counting_from(system.first_number()),
             topics: Topics::default(),
+            stopped: Mutex::default(),
             backlog: Backlog::default(),
             spawns: Arc::new(Semaphore::new(spawning::SPAWNS_MAX)),
             channels: RwLock::default(),
@@ -345,6 +348,7 @@ impl Hub {
                 linked::handle_unlink(self, Ends { node: from, theirs: mine, ours: yours })
             }
             RemoteMessage::Ended { number, reason } => {
+                self.stopped.lock().add((from, number));
                 if let Some(channel) = self.channel(from, number) {
                     channel.end();
                 }

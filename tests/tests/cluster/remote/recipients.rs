@@ -1,22 +1,32 @@
 //! Tests the references that entities and actors hand to each other.
 
+use std::time::Duration;
+
+use casty::admin::recover;
+use casty::cluster::Entities;
+use casty::data::Map;
 use casty::prelude::*;
-use casty_tests::cluster::{Cluster, DEADLINE, eventually};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 use casty_tests::log::Log;
+
+use crate::clients::support::{client, gateway};
+use crate::disks::recovery::alone;
+use crate::entities::watching::reaches;
 
 #[message]
 struct Answer;
 
-#[persistent]
+#[persistent(maps(voters))]
 struct Poll {
     answers: u32,
+    voters: Map<u64, Recipient<Answer>>,
     listener: Option<Recipient<Answer>>,
 }
 
 #[actor(name = "recipients.Poll")]
 impl Poll {
     fn new(_: EntityId) -> Self {
-        Self { answers: 0, listener: None }
+        Self { answers: 0, voters: Map::new(), listener: None }
     }
 
     #[handler]
@@ -32,6 +42,23 @@ impl Poll {
     #[message]
     fn listen(&mut self, listener: Recipient<Answer>) {
         self.listener = Some(listener);
+    }
+
+    #[message]
+    fn register(&mut self, voter: Recipient<Answer>) {
+        self.voters.push(voter);
+    }
+
+    #[message]
+    fn notify_registered(&mut self) {
+        for (_, voter) in self.voters.iter() {
+            voter.try_send(Answer).unwrap();
+        }
+    }
+
+    #[message]
+    fn misspelled(&self, ctx: &Ctx<Self>) -> Recipient<Answer> {
+        ctx.entity::<Self>("pol", "lunch").recipient()
     }
 
     #[message]
@@ -148,13 +175,8 @@ async fn an_entity_learns_that_the_node_of_an_actor_has_gone() {
     assert!(error.as_ref().is_some_and(|error| error.contains("its node is down")), "{error:?}");
 }
 
-async fn wait_for_answers(poll: &EntityRef<Poll>, count: u32) {
-    let answered = async {
-        while poll.answers().await != Ok(count) {
-            tokio::task::yield_now().await
-        }
-    };
-    tokio::time::timeout(DEADLINE, answered).await.expect("all answers arrive");
+async fn wait_for_answers(polls: &Entities<Poll>, count: u32) {
+    reaches(&mut polls.subscribe("lunch", Answers), count).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -166,7 +188,7 @@ async fn the_recipient_of_an_entity_reaches_it_from_each_node() {
         let voter = node.spawn(Voter).await.unwrap();
         assert_eq!(polls[number].entity("lunch").invite(voter).await, Ok(None));
     }
-    wait_for_answers(&polls[0].entity("lunch"), 3).await;
+    wait_for_answers(&polls[0], 3).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,7 +203,80 @@ async fn a_stored_recipient_of_an_entity_survives_a_split_and_a_failover() {
 
     let survivor = &polls[cluster.other_than(&[leader])];
     assert_eq!(survivor.entity("source").notify().await, Ok(None));
-    wait_for_answers(&survivor.entity("lunch"), 1).await;
+    wait_for_answers(survivor, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_reads_the_references_in_a_map() {
+    let cluster = Cluster::start_paused(1, |config| config).await;
+    let polls = cluster.entities::<Poll>("poll").await.remove(0);
+    let voter = cluster.node(0).spawn(Voter).await.unwrap();
+
+    polls.entity("source").register(voter.recipient()).await.unwrap();
+    polls.entity("source").register(polls.entity("lunch").recipient()).await.unwrap();
+    polls.entity("source").notify_registered().await.unwrap();
+    wait_for_answers(&polls, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_recipient_of_an_entity_leads_into_the_restored_cluster() {
+    let folders = Folders::new(1);
+    let copies = Folders::new(2);
+    let mut cluster = Cluster::start_in(&folders).await;
+    let polls = cluster.entities::<Poll>("poll").await.remove(0);
+    polls.entity("source").listen(polls.entity("lunch").recipient()).await.unwrap();
+    cluster.node(0).backup(copies.path(0)).await.unwrap();
+    cluster.stop().await;
+    drop(cluster);
+
+    let recovery = recover([copies.path(0).to_owned()], copies.path(1)).await.unwrap();
+    let cluster = alone(recovery.node.as_str(), copies.path(1)).await;
+    let polls = cluster.entities::<Poll>("poll").await.remove(0);
+    assert_eq!(polls.entity("source").notify().await, Ok(None));
+    wait_for_answers(&polls, 1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_receives_references_to_entities_and_sends_them_while_it_reconnects() {
+    let mut cluster = Cluster::start_paused(3, |config| config).await;
+    cluster.entities::<Poll>("poll").await;
+    let client = client(&cluster).await;
+    let polls = client.entities::<Poll>("poll").await.unwrap();
+
+    let lunch = polls.entity("lunch").myself().await.unwrap();
+    lunch.ask(Answer).await.unwrap();
+
+    cluster.crash(gateway(&cluster, &client).unwrap());
+    while client.connected_to().is_some() {
+        tokio::task::yield_now().await;
+    }
+    polls.entity("source").listen(polls.entity("lunch").recipient()).await.unwrap();
+    assert_eq!(polls.entity("source").notify().await, Ok(None));
+    wait_for_answers(&polls, 2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_entity_that_is_loaded_for_each_send_learns_that_an_actor_has_stopped() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    let polls = cluster.entities::<Poll>("poll").await;
+    let other = cluster.other_than(&[cluster.leader_of(polls[0].group_of("lunch"), 0).await]);
+    let poll = polls[other].entity("lunch");
+    let voter = cluster.node(other).spawn(Voter).await.unwrap();
+    poll.listen(voter.recipient()).await.unwrap();
+    voter.stop();
+    voter.stopped().await;
+
+    poll.notify().await.unwrap();
+    let longer_than_passivation = Duration::from_secs(150);
+    tokio::time::timeout(longer_than_passivation, std::future::pending::<()>()).await.unwrap_err();
+    assert_eq!(poll.notify().await, Ok(Some("Stopped(..)".to_owned())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_error_for_a_reference_with_an_unknown_entity_type_names_the_type() {
+    let cluster = Cluster::start_paused(1, |config| config).await;
+    let error = cluster.entities::<Poll>("poll").await[0].entity("lunch").misspelled().await.unwrap_err();
+    assert!(error.to_string().contains("`pol`"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
