@@ -36,6 +36,7 @@ const SAFE: &[&str] = &[
     "kind",
     "known",
     "level",
+    "messages",
     "missing",
     "not_logged",
     "number",

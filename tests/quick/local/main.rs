@@ -29,6 +29,7 @@ mod registry;
 mod reminders;
 mod restarts;
 mod rings;
+mod silence;
 mod starting;
 mod strategies;
 mod streams;

@@ -13,7 +13,8 @@ impl<A: Actor> Ctx<A> {
     /// Fails the actor without a panic, for example because its connection has broken.
     ///
     /// The handler continues, and its caller gets the reply. Before the next message, `on_error` decides what happens, as it does after
-    /// a panic. If the instance is already stopping, as in `on_stop`, the error is logged, and a shutdown counts it.
+    /// a panic. If the instance is already stopping, as in `on_stop`, the error is logged, and a shutdown counts it. To fail a start,
+    /// return the error from `on_start` instead: after `fail`, the start succeeds first.
     ///
     /// ```
     /// # use casty::prelude::*;

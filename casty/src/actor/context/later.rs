@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -147,12 +148,32 @@ impl<A: Actor> Ctx<A> {
         F: Future<Output: Send> + Send + 'static,
     {
         let (replier, deferred) = Deferred::channel();
-        self.extras().run_reply(future.map(|reply| replier.reply(reply)).boxed());
+        let replying = async move { replier.reply(future.await) }.boxed();
+        let replying = match &self.home {
+            Home::Local(cell) => report_panic_of_reply(Arc::clone(cell) as _, replying),
+            Home::Entity(_) => replying,
+        };
+        self.extras().run_reply(replying);
         deferred
     }
 }
 
+/// Logs and counts a panic of a future of `reply_later`.
+fn report_panic_of_reply(cell: Arc<dyn AnyCell>, replying: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
+    async move {
+        let Err(panic) = AssertUnwindSafe(replying).catch_unwind().await else { return };
+        cell.shared().env().count_failure();
+        tracing::error!(
+            target: "casty::actor::context::later",
+            actor = %label(&cell.address()),
+            panic = %line(&Failure::from_panic(panic)),
+            "a future of `reply_later` panicked"
+        );
+    }
+    .boxed()
+}
+
 /// Sends a message from a task of the actor. A message that cannot be delivered goes to dead letters.
-pub(super) fn send_to_self<A: Handles<M>, M: Message>(myself: &ActorRef<A>, msg: M) -> BoxFuture<'static, ()> {
+fn send_to_self<A: Handles<M>, M: Message>(myself: &ActorRef<A>, msg: M) -> BoxFuture<'static, ()> {
     deliver(myself.target().clone(), A::wrap(msg, Port::none()))
 }

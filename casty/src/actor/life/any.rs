@@ -20,6 +20,8 @@ use crate::actor::{Actor, Directive, Failure};
 pub(super) trait AnyRunner: Send {
     /// Returns the cell, which the actor shares with its references.
     fn cell(&self) -> &dyn AnyCell;
+    /// Returns the cell for work that outlasts the borrow of the runner.
+    fn shared_cell(&self) -> Arc<dyn AnyCell>;
     /// Returns the actor's children, if it ever had any.
     fn children(&self) -> Option<Arc<Family>>;
     /// [`End::set_reason`](super::End::set_reason).
@@ -28,6 +30,8 @@ pub(super) trait AnyRunner: Send {
     fn drop_remaining(&mut self);
     /// Returns whether any instance has handled a message.
     fn has_handled(&self) -> bool;
+    /// Returns whether a message waits to be handled.
+    fn has_messages(&self) -> bool;
     /// [`Ctx::has_background_work`](crate::actor::Ctx::has_background_work).
     fn has_background_work(&mut self) -> bool;
     /// [`Ctx::take_owed_replies`](crate::actor::Ctx::take_owed_replies).
@@ -35,6 +39,8 @@ pub(super) trait AnyRunner: Send {
 
     /// Returns the record of the actor's restarts, or `None` if it was spawned by value.
     fn attempts(&mut self) -> Option<&mut Attempts>;
+    /// Returns whether there is an instance.
+    fn has_instance(&self) -> bool;
     /// Creates an instance, unless there is one.
     fn make(&mut self) -> BoxFuture<'_, Result<(), Failure>>;
     /// Runs `on_start`, if the actor has one.
@@ -67,6 +73,10 @@ impl<A: Actor> AnyRunner for Runner<A> {
         &*self.end.cell
     }
 
+    fn shared_cell(&self) -> Arc<dyn AnyCell> {
+        Arc::clone(&self.end.cell) as _
+    }
+
     fn children(&self) -> Option<Arc<Family>> {
         self.ctx.family().cloned()
     }
@@ -84,6 +94,10 @@ impl<A: Actor> AnyRunner for Runner<A> {
         self.end.has_handled
     }
 
+    fn has_messages(&self) -> bool {
+        !self.end.batch.is_empty() || !self.end.cell.mailbox.is_empty()
+    }
+
     fn has_background_work(&mut self) -> bool {
         self.ctx.has_background_work()
     }
@@ -94,6 +108,10 @@ impl<A: Actor> AnyRunner for Runner<A> {
 
     fn attempts(&mut self) -> Option<&mut Attempts> {
         self.factory.as_mut().map(|factory| &mut factory.attempts)
+    }
+
+    fn has_instance(&self) -> bool {
+        self.actor.is_some()
     }
 
     fn make(&mut self) -> BoxFuture<'_, Result<(), Failure>> {

@@ -52,13 +52,31 @@ impl<A: Actor> End<A> {
 
     /// Closes the mailbox, and drops the messages that are left. Their callers get an error.
     pub(super) fn drop_remaining(&mut self) {
-        for msg in self.cell.mailbox.take_remaining(&mut self.batch) {
+        let remaining = self.cell.mailbox.take_remaining(&mut self.batch);
+        if !remaining.is_empty() {
+            warn_if_lost_with_parent(&self.cell, remaining.len());
+        }
+
+        for msg in remaining {
             self.cell.dead_letter(DeadReason::LeftBehind, A::message_name(&msg));
             // If the destructor of a message panics, the others must still be dropped.
             if catch_unwind(AssertUnwindSafe(|| drop(msg))).is_err() {
                 log_drop_panic(&self.cell);
             }
         }
+    }
+}
+
+/// Warns once for each type if a child loses messages because its parent ends. Other causes are the program's choice, or are logged already.
+fn warn_if_lost_with_parent(cell: &CellCore, messages: usize) {
+    let is_ending = cell.family().is_some_and(|family| family.is_closed());
+    if is_ending && cell.shared().env().is_first_warning(cell.actor(), "parent") {
+        tracing::warn!(
+            target: "casty::actor::life::end",
+            actor = %label(&cell.address()),
+            messages,
+            "a child stops with its parent, and its queued messages go to dead letters; they are only handled if the parent drains"
+        );
     }
 }
 

@@ -79,6 +79,7 @@ pub(super) fn run<A: Actor>(
             // The table would lead to the same end, but its steps allocate.
             let stops_normally = matches!(event, LifeEvent::MailboxClosed | LifeEvent::MustStop(StopReason::Stopped));
             if stops_normally && runner.has_nothing_to_finish() {
+                recover::drop_instance(&mut runner);
                 runner.end.set_reason(StopReason::Stopped);
                 return;
             }
@@ -109,7 +110,7 @@ impl<A: Actor> Runner<A> {
 /// Converts the result of `on_start` or of a constructor.
 fn started_or_failed(started: Result<Result<(), BoxError>, Box<dyn Any + Send>>) -> Result<(), Failure> {
     match started {
-        Ok(started) => started.map_err(|error| Failure::from_text(error.to_string())),
+        Ok(started) => started.map_err(|error| Failure::from_error(&*error)),
         Err(panic) => Err(Failure::from_panic(panic)),
     }
 }

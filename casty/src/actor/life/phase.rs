@@ -49,6 +49,8 @@ pub(super) enum LifeEvent {
     GroupRestartAllowed(Duration, Failure),
     /// The actor has restarted too often.
     RestartLimitReached(Failure),
+    /// The actor cannot start, and has been told to drain a mailbox that is empty.
+    StartNotNeeded(Failure),
     /// A group restart tells the actor to end its instance, for this reason.
     Halted(Halt, StopReason),
     /// An instance may start. A group restart waits for that until its signal is dropped.
@@ -101,7 +103,7 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
         (Starting | Restarting, RestartAllowed(delay, failure)) => (phase, PrepareRestart(delay, failure)),
 
         (Starting, StartFailed(failure)) => (Starting, PlanStartRetry(failure)),
-        (Starting, RestartLimitReached(failure)) => (Stopping, GiveUpStart(failure)),
+        (Starting, RestartLimitReached(failure) | StartNotNeeded(failure)) => (Stopping, GiveUpStart(failure)),
 
         (Running, Failed(failure)) => (Running, CallOnError(failure)),
         (Running, Decided(Directive::Resume, _)) => (Running, HandleMessages),
@@ -114,6 +116,7 @@ pub(super) fn next(phase: LifePhase, event: LifeEvent) -> (LifePhase, LifeAction
         (Restarting, RestartLimitReached(failure)) => (Stopping, Escalate(failure)),
         (Running | Restarting, Halted(halt, reason)) => (Restarting, JoinGroupRestart(halt, reason)),
         (Restarting, StartFailed(failure)) => (Restarting, PlanRestart(failure)),
+        (Restarting, StartNotNeeded(failure)) => (Stopping, Stop(StopReason::Failed(failure))),
 
         (Draining, Drained) => (Stopping, Stop(StopReason::Stopped)),
         (Starting | Running | Restarting | Draining | Stopping, MustStop(reason)) => (Stopping, Stop(reason)),

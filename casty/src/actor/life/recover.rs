@@ -8,15 +8,17 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::AnyRunner;
 use super::cell::AnyCell;
 use super::phase::{self, LifeAction, LifeEvent, LifePhase};
-use super::supervision::{Attempts, Halt};
+use super::stop_limit::report_overdue;
+use super::supervision::{Attempts, Halt, warn_if_hook_is_slow};
 use super::watch::{Signal, StopReason};
+use crate::actor::reply::dropped_repliers;
 use crate::actor::{Directive, Failure, Strategy};
 use crate::base::{label, line};
 
@@ -120,10 +122,33 @@ fn plan_restart(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
 }
 
 async fn prepare_restart(runner: &mut dyn AnyRunner, delay: Duration, failure: Failure) -> LifeEvent {
-    end_instance(runner, StopReason::Failed(failure)).await;
-    match unless_stopped(runner.cell(), sleep(delay)).await {
+    let has_started = runner.has_instance();
+    end_instance_in_time(runner, StopReason::Failed(failure.clone())).await;
+
+    let mut delay = pin!(sleep(delay));
+    if !has_started {
+        // Only waiting messages are worth another attempt to start an actor that drains.
+        let cell = runner.cell();
+        let closed = poll_fn(|cx| cell.mailbox().poll_closed(cx));
+        let is_closed = matches!(select(closed, &mut delay).await, Either::Left(_));
+        if is_closed && !runner.has_messages() && !runner.cell().mailbox().is_stopping() {
+            return LifeEvent::StartNotNeeded(failure);
+        }
+    }
+
+    match unless_stopped(runner.cell(), delay).await {
         Some(()) => LifeEvent::MayStart(None),
         None => LifeEvent::MustStop(StopReason::Stopped),
+    }
+}
+
+/// Ends an instance before its restart. If that outlasts the limit of `stop_within`, the instance is dropped, and the restart continues.
+async fn end_instance_in_time(runner: &mut dyn AnyRunner, reason: StopReason) {
+    let Some(limit) = runner.cell().stop_limit() else { return end_instance(runner, reason).await };
+    if timeout(limit, end_instance(runner, reason)).await.is_err() {
+        report_overdue(runner.cell(), limit);
+        drop_instance(runner);
+        renew(runner);
     }
 }
 
@@ -196,16 +221,24 @@ async fn restart_instance(runner: &mut dyn AnyRunner, halt: Option<Halt>) -> Lif
 
 /// Creates an instance unless the spawn has done that, and runs its `on_start`. An error says which of the two has failed.
 async fn start_instance(runner: &mut dyn AnyRunner) -> Result<(), (&'static str, Failure)> {
-    runner.make().await.map_err(|failure| ("the constructor failed", failure))?;
-    runner.started().await.map_err(|failure| ("on_start failed", failure))
+    let cell = runner.shared_cell();
+    let failed = |what, failure| {
+        cell.shared().env().count_failure();
+        (what, failure)
+    };
+    let made = warn_if_hook_is_slow(&cell, "the constructor", runner.make()).await;
+    made.map_err(|failure| failed("the constructor failed", failure))?;
+    let started = warn_if_hook_is_slow(&cell, "on_start", runner.started()).await;
+    started.map_err(|failure| failed("on_start failed", failure))
 }
 
 async fn give_up_start(runner: &mut dyn AnyRunner, failure: Failure) -> LifeEvent {
+    let what = if runner.has_instance() { "on_start" } else { "the start" };
     tracing::error!(
         target: "casty::actor::life::recover",
         actor = %label(&runner.cell().address()),
         failure = %line(&failure),
-        "on_start failed; the actor stops without having handled a message"
+        "{what} failed; the actor stops without having handled a message"
     );
     runner.cell().sideband().start_failed(&failure);
     runner.cell().replace_worker();
@@ -283,6 +316,15 @@ async fn wait_for_replies(cell: &dyn AnyCell, mut replies: JoinSet<()>) {
 }
 
 async fn stop(runner: &mut dyn AnyRunner, reason: StopReason) -> LifeEvent {
+    if let StopReason::Linked { with } = &reason {
+        tracing::warn!(
+            target: "casty::actor::life::recover",
+            actor = %label(&runner.cell().address()),
+            with = %label(with),
+            "an actor stops, because a linked actor has failed or is lost"
+        );
+    }
+
     runner.drop_remaining();
     stop_instance(runner, reason.clone()).await;
     // If the task is dropped before this line, watchers learn that it was aborted.
@@ -326,6 +368,10 @@ async fn next_halt(cell: &dyn AnyCell) -> Option<Halt> {
 /// Stops an instance, and makes room for the next one.
 async fn end_instance(runner: &mut dyn AnyRunner, reason: StopReason) {
     stop_instance(runner, reason).await;
+    renew(runner);
+}
+
+fn renew(runner: &mut dyn AnyRunner) {
     if let Err(failure) = runner.renew() {
         report_panic(runner.cell(), "a destructor", &failure);
     }
@@ -335,7 +381,7 @@ async fn end_instance(runner: &mut dyn AnyRunner, reason: StopReason) {
 async fn stop_instance(runner: &mut dyn AnyRunner, reason: StopReason) {
     stop_children(runner).await;
 
-    let stopped = runner.stopped(reason).await;
+    let stopped = warn_if_hook_is_slow(&runner.shared_cell(), "on_stop", runner.stopped(reason)).await;
     if let Err(failure) = stopped {
         report_panic(runner.cell(), "on_stop", &failure);
     }
@@ -361,9 +407,27 @@ fn report_late_failures(runner: &dyn AnyRunner) {
     }
 }
 
-fn drop_instance(runner: &mut dyn AnyRunner) {
+pub(super) fn drop_instance(runner: &mut dyn AnyRunner) {
+    let owed_before = dropped_repliers();
     if let Err(failure) = runner.drop_instance() {
         report_panic(runner.cell(), "its destructor", &failure);
+    }
+
+    let requests = dropped_repliers() - owed_before;
+    if requests > 0 {
+        report_dropped_repliers(runner.cell(), requests);
+    }
+}
+
+fn report_dropped_repliers(cell: &dyn AnyCell, requests: u64) {
+    cell.shared().env().count_failure();
+    if cell.shared().env().is_first_warning(cell.actor(), "Replier") {
+        tracing::warn!(
+            target: "casty::actor::life::recover",
+            actor = %label(&cell.address()),
+            requests,
+            "an actor has stopped with a `Replier` in its state, whose caller gets an error; reply in `on_stop`"
+        );
     }
 }
 

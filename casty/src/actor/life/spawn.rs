@@ -193,11 +193,13 @@ impl<A: Actor> Spawn<A> {
     /// Drops the actor's task if it has not ended this long after a stop, a drain or a group restart has asked it to.
     ///
     /// By default, an actor can take any time, and its parent waits for it. Set a limit if a handler can hang, for example on a silent
-    /// peer. The limit includes the queued messages of a drain, the actor's children and `on_stop`. It doesn't extend the limits of a
-    /// [`Shutdown`](crate::actor::Shutdown).
+    /// peer. The limit includes the queued messages of a drain, the wait for the actor's children, and `on_stop`. A child that hangs
+    /// outlives its parent, unless it has a limit too. The limit doesn't extend those of a [`Shutdown`](crate::actor::Shutdown).
     ///
     /// An actor that is dropped ends with [`StopReason::Aborted`], and its remaining messages go to dead letters. If that happens in a
-    /// group restart, the actor cannot restart, so its parent fails.
+    /// group restart, the actor cannot restart, so its parent fails. If the actor restarts alone, only its old instance is dropped.
+    ///
+    /// The limit doesn't apply to a start, so give the waits of a constructor or of `on_start` a timeout.
     pub fn stop_within(mut self, limit: Duration) -> Self {
         self.options.stop_limit = Some(limit);
         self
@@ -226,7 +228,7 @@ impl<A: Actor> Spawn<A> {
     ///
     /// With this option, a failed first start is retried too, at most as often as the limit allows restarts, and without restarting
     /// siblings. If all attempts fail, the actor ends with [`StopReason::StartFailed`], and its parent keeps running.
-    /// [`started`](Self::started) returns the first error instead.
+    /// [`started`](Self::started) turns these retries off, and returns the error.
     pub fn restarts(mut self, restarts: Restarts) -> Self {
         if let Source::Factory(factory) = &mut self.source {
             factory.set_restarts(restarts);
@@ -265,7 +267,11 @@ impl<A: Actor> Spawn<A> {
     pub async fn started(self) -> Result<ActorRef<A>, SpawnError> {
         let actor = self.without_start_retries().await?;
         if let ActorTarget::Local(local) = actor.target() {
-            wait_for_start(&**local.cell()).await?;
+            // If this future is dropped, nobody gets the reference, and a start that hangs would keep its name.
+            let awaited = AwaitedStart(&**local.cell());
+            let started = wait_for_start(awaited.0).await;
+            std::mem::forget(awaited);
+            started?;
         }
         Ok(actor)
     }
@@ -290,6 +296,15 @@ impl<A: Actor> Spawn<A> {
         register(&cell)?;
         let unstarted = Unstarted { runtime, local, instance: Some(instance) };
         if add_to_family(cell) { Ok(unstarted) } else { Err(SpawnError::ParentEnded) }
+    }
+}
+
+/// When it is dropped, the actor drains with its last reference, even if it is still starting.
+struct AwaitedStart<'a>(&'a dyn AnyCell);
+
+impl Drop for AwaitedStart<'_> {
+    fn drop(&mut self) {
+        self.0.finish_first_start();
     }
 }
 

@@ -33,13 +33,13 @@ pub(super) fn with_stop_limit(
     .boxed()
 }
 
-/// Logs and counts that the task of an actor is about to be dropped.
+/// Logs and counts that the work of an actor is about to be dropped.
 pub(super) fn report_overdue(cell: &CellCore, limit: Duration) {
     cell.shared().env().count_failure();
     tracing::warn!(
         target: "casty::actor::supervision",
         actor = %label(&cell.address()),
         after = ?limit,
-        "an actor has not ended within the limit of `stop_within`; dropping its task"
+        "an actor has not ended within the limit of `stop_within`; dropping it"
     );
 }

@@ -336,6 +336,11 @@ impl<T: Send + 'static> Mailbox<T> {
         self.queue.lock().gate.closed
     }
 
+    /// Returns whether no message is queued.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queue.lock().items.is_empty()
+    }
+
     /// Returns how many messages the mailbox can hold.
     pub(crate) fn capacity(&self) -> usize {
         self.capacity as usize

@@ -103,6 +103,8 @@ impl<A: Actor> ActorRef<A> {
 
     /// Waits until the actor has stopped and `on_stop` has finished. [`end`](Self::end) also returns the reason.
     ///
+    /// This reference keeps the actor running, so call [`drain`](Self::drain) or [`stop`](Self::stop) first if nobody else does.
+    ///
     /// The actor's name is then free. In a cluster without a majority, this waits for the name as long as for an answer, and
     /// no other actor gets the name until the cluster works again. If the actor's node is lost, the name is free when the
     /// cluster removes the node.

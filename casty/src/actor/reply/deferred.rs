@@ -1,5 +1,6 @@
 //! Replies that an actor gives after its handler has returned.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -52,6 +53,16 @@ pub struct Deferred<R: Send + 'static>(Arc<Mutex<State<R>>>);
 #[must_use = "the caller gets an error if this is dropped without a reply"]
 pub struct Replier<R: Send + 'static>(Arc<Mutex<State<R>>>);
 
+thread_local! {
+    static DROPPED_REPLIERS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns how many repliers this thread has dropped while their callers waited. A replier doesn't know its actor, so the
+/// actor compares this number before and after it drops its state.
+pub(in crate::actor) fn dropped_repliers() -> u64 {
+    DROPPED_REPLIERS.try_with(Cell::get).unwrap_or(0)
+}
+
 enum State<R: Send + 'static> {
     /// The handler has not returned, and there is no reply.
     Empty,
@@ -69,6 +80,8 @@ enum State<R: Send + 'static> {
 
 impl<R: Send + 'static> Deferred<R> {
     /// Creates the two sides of a reply: the handler returns the second one, and the first one gives the reply.
+    ///
+    /// A drain doesn't wait for a [`Replier`], so an actor that keeps some in its state should reply in `on_stop`.
     pub fn channel() -> (Replier<R>, Self) {
         let state = Arc::new(Mutex::new(State::Empty));
         (Replier(Arc::clone(&state)), Self(state))
@@ -136,6 +149,9 @@ impl<R: Send + 'static> Drop for Replier<R> {
         // Dropping the port tells the caller.
         let before = std::mem::replace(&mut *state, State::Dropped(unanswered()));
         drop(state);
+        if matches!(before, State::Waiting(_)) {
+            let _ = DROPPED_REPLIERS.try_with(|count| count.set(count.get() + 1));
+        }
         drop(before);
     }
 }

@@ -15,6 +15,7 @@ mod wire_slot;
 #[cfg(test)]
 mod tests;
 
+pub(in crate::actor) use deferred::dropped_repliers;
 pub use deferred::{Deferred, Replier};
 pub use outcome::IntoOutcome;
 pub use port::Port;

@@ -88,7 +88,7 @@ impl DeadReason {
 /// The counters and the subscriptions for messages that were not handled.
 ///
 /// If an accepted message finds no room, cannot be delivered or gets no answer, the log also has a warning: at most one
-/// in ten seconds for each reason.
+/// in ten seconds for each reason. Messages to an actor that stops or has stopped are only counted.
 pub struct DeadLetters {
     counts: [AtomicU64; DeadReason::ALL.len()],
     meters: [Counter; DeadReason::ALL.len()],

@@ -99,7 +99,7 @@ impl ActorSystem {
     ///
     /// The constructor runs in the actor's task, before `on_start`, and messages wait meanwhile. It gets the actor's context, so it can
     /// attach streams and spawn children. Each instance calls a new clone of it. An error counts as one of `on_start`:
-    /// [`Spawn::started`] returns it, and with [`Spawn::restarts`], the start is retried.
+    /// [`Spawn::started`] returns it. Without `started`, the start is retried if you set [`Spawn::restarts`].
     ///
     /// ```no_run
     /// # use casty::prelude::*;

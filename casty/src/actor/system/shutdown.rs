@@ -161,8 +161,8 @@ pub struct ShutdownReport {
     pub aborted: usize,
     /// How many actors still block their threads. The shutdown did not wait for them.
     pub stuck: usize,
-    /// How often an actor failed during the shutdown, for example because a handler or `on_stop` panicked, because it
-    /// outlasted its own [`stop_within`](crate::actor::Spawn::stop_within), or because it stopped before a future of [`Ctx::reply_later`](crate::actor::Ctx::reply_later) had replied.
+    /// How often an actor failed during the shutdown, for example because a handler or `on_stop` panicked, because its start failed, because it
+    /// outlasted its own [`stop_within`](crate::actor::Spawn::stop_within), or because it stopped while it owed a [`Deferred`](crate::Deferred) reply.
     pub failed: usize,
 }
 

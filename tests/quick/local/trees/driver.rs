@@ -151,7 +151,9 @@ impl Driver {
 
     async fn finish(mut self, log: Log) -> FinishedRun {
         let first_step = self.nursery.journal.lock().next_step();
-        let report = if self.rng.random_bool(0.5) { Some(self.system.shutdown().await) } else { None };
+        let shuts_down = self.rng.random_bool(0.5);
+        self.nursery.journal.lock().is_shutting_down = shuts_down;
+        let report = if shuts_down { Some(self.system.shutdown().await) } else { None };
         let shutdown_steps = first_step..self.nursery.journal.lock().next_step();
 
         self.roots.clear();

@@ -32,6 +32,7 @@ pub(super) struct History {
     pub(super) asks: usize,
     /// For each ask that has ended, whether it got a reply.
     pub(super) answers: Vec<bool>,
+    pub(super) is_shutting_down: bool,
     steps: u64,
 }
 
@@ -63,13 +64,28 @@ pub(super) struct ActorRecord {
     /// The reasons that its watcher has heard.
     pub(super) ends: Vec<StopReason>,
     pub(super) ended_at: Option<Instant>,
+    /// Whether the run, its parent or its system had asked it to end before it did.
+    pub(super) was_told_to_end: bool,
     /// Whether one of its own handlers has hung.
     pub(super) has_hung: bool,
 }
 
 impl ActorRecord {
     pub(super) fn new(plan: Arc<BranchPlan>, parent: Option<usize>) -> Self {
-        Self { plan, parent, address: None, asked_to_end: None, ends: Vec::new(), ended_at: None, has_hung: false }
+        Self {
+            plan,
+            parent,
+            address: None,
+            asked_to_end: None,
+            ends: Vec::new(),
+            ended_at: None,
+            was_told_to_end: false,
+            has_hung: false,
+        }
+    }
+
+    fn is_open(&self) -> bool {
+        self.address.as_ref().is_some_and(|(_, weak)| weak.upgrade().is_some())
     }
 
     /// Returns whether the task was dropped.
@@ -102,7 +118,12 @@ impl Watcher {
 
     fn on_terminated(&mut self, terminated: Terminated) {
         let mut history = self.0.lock();
+        let parent = history.record_of(&terminated.who).parent.map(|instance| history.instances[instance].actor);
+        let is_parent_ending = parent.is_some_and(|parent| !history.actors[parent].is_open());
+        let was_told_to_end = history.is_shutting_down || is_parent_ending;
+
         let actor = history.record_of(&terminated.who);
+        actor.was_told_to_end = was_told_to_end || actor.asked_to_end.is_some();
         actor.ends.push(terminated.reason);
         actor.ended_at = Some(Instant::now());
     }

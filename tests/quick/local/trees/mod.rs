@@ -112,8 +112,10 @@ fn a_first_start_is_retried_up_to_the_limit_if_and_only_if_the_spawn_has_set_one
         for (at, actor) in history.actors.iter().enumerate() {
             if matches!(actor.ends[..], [StopReason::StartFailed(_)]) {
                 let retries = if actor.plan.has_restart_policy { RESTARTS as usize } else { 0 };
-                assert_eq!(history.instances_of(at).count(), 1 + retries, "seed {seed}: {actor:?}");
-                given_up += retries;
+                let retried = history.instances_of(at).count() - 1;
+                // A drain without waiting messages ends the retries.
+                assert!(retried == retries || retried < retries && actor.was_told_to_end, "seed {seed}: {actor:?}");
+                given_up += retried;
             }
         }
     }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
-use super::slow_child::SlowChildWarning;
+use super::slow_waits::SlowWarning;
 use super::{Failure, Strategy};
 use crate::actor::life::cell::{AnyCell, CellCore};
 use crate::actor::life::watch::Signal;
@@ -94,6 +94,11 @@ impl Family {
         !state.closed
     }
 
+    /// Returns whether the parent or its instance is ending.
+    pub(in crate::actor) fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
     /// Removes a child that has stopped.
     pub(in crate::actor) fn remove(&self, number: u64) {
         let mut state = self.state.lock();
@@ -147,7 +152,7 @@ impl Family {
             drop(children);
 
             let family = Arc::clone(self);
-            let _warning = SlowChildWarning::start(move || family.state.lock().newest_type()?.into_iter().next());
+            let _warning = SlowWarning::of_child(move || family.state.lock().newest_type()?.into_iter().next());
             type_ended.await;
         }
     }
@@ -168,8 +173,7 @@ impl Family {
 
     /// Stops the children if their parent has to stop, but has not begun to stop them. Its handler may take long.
     pub(in crate::actor) fn stop_for_late_parent(self: &Arc<Self>) {
-        let has_begun = self.state.lock().closed;
-        if !has_begun && self.parent.upgrade().is_some_and(|parent| parent.mailbox().is_stopping()) {
+        if !self.is_closed() && self.parent.upgrade().is_some_and(|parent| parent.mailbox().is_stopping()) {
             self.stop_without_parent();
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::slow_child::SlowChildWarning;
+use super::slow_waits::SlowWarning;
 use super::{Failure, Family};
 use crate::actor::life::cell::{AnyCell, CellCore};
 use crate::actor::life::stop_limit::report_overdue;
@@ -98,7 +98,7 @@ async fn wait_for_halt(family: &Family, child: &Arc<dyn AnyCell>, halted: onesho
 /// Waits until the child drops its end of the channel.
 async fn wait_for_child(child: &Arc<dyn AnyCell>, done: oneshot::Receiver<()>) {
     let child = Arc::clone(child);
-    let _warning = SlowChildWarning::start(move || Some(child));
+    let _warning = SlowWarning::of_child(move || Some(child));
     // Nothing is ever sent, so the result is always an error.
     let _ = done.await;
 }

@@ -3,15 +3,21 @@
 mod family;
 mod group_restart;
 mod restarts;
-mod slow_child;
+mod slow_waits;
 
 use std::any::Any;
+use std::error::Error;
 use std::fmt;
+use std::iter::successors;
 
 pub(in crate::actor) use self::family::Family;
 pub(in crate::actor) use self::group_restart::Halt;
 pub use self::restarts::Restarts;
 pub(in crate::actor) use self::restarts::{Attempts, Factory};
+pub(in crate::actor) use self::slow_waits::warn_if_hook_is_slow;
+
+/// The most sources of an error that a failure names.
+const SOURCES_MAX: usize = 16;
 
 /// The decision of `on_error` about an actor that has failed.
 ///
@@ -52,6 +58,19 @@ impl Failure {
     /// Creates a failure that was not caused by a panic.
     pub(crate) fn from_text(reason: impl Into<String>) -> Self {
         Self { reason: reason.into(), child: None }
+    }
+
+    /// Creates a failure with the texts of an error and of its sources.
+    pub(in crate::actor) fn from_error(error: &dyn Error) -> Self {
+        let mut chain = error.to_string();
+        for source in successors(error.source(), |&error| error.source()).take(SOURCES_MAX) {
+            // Many errors repeat their source in their own text.
+            let text = source.to_string();
+            if !chain.contains(&text) {
+                chain = format!("{chain}: {text}");
+            }
+        }
+        Self::from_text(chain)
     }
 
     /// Converts the failure of `child` to a failure of its parent.

@@ -14,7 +14,8 @@ use crate::base::{Backoff, ThreadRng};
 ///
 /// The delay before the n-th restart within the window is `first * 2^(n-1)`, at most `longest`, minus a random part of up to
 /// half. Messages that arrive during the delay wait in the mailbox. An actor that fails after it has reached its limit
-/// stops, and its parent fails too, as with [`Directive::Escalate`](super::Directive::Escalate).
+/// stops, and its parent fails too, as with [`Directive::Escalate`](super::Directive::Escalate). The parent of an actor that has
+/// never started keeps running, and can [watch](crate::Ctx::watch) it to find out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restarts {
     max: u32,
