@@ -8,6 +8,12 @@ use crate::entity::table::SharedState;
 use crate::raft::Roster;
 
 impl Node {
+    /// Returns whether another node is a member, and its link is open.
+    #[cfg(feature = "sim-core")]
+    pub(crate) fn reaches(&self, node: NodeKey) -> bool {
+        self.inner.core.links().reaches(node)
+    }
+
     /// Asks the leader of a group to give the buckets from `first` on to a new group, for tests. It may decline.
     #[doc(hidden)]
     pub fn split_group(&self, group: GroupId, first: u8) {

@@ -58,6 +58,13 @@ fn calls_succeed_while_links_stay_slow() {
 }
 
 #[test]
+fn a_narrow_link_or_a_dead_resolver_stays_a_small_fault() {
+    for sim in [Sim::mixed(), Sim::mixed_durable().nodes(5).replicas(5)] {
+        sim.faults(Faults::none()).lasting(Duration::ZERO).run(0..repetitions(4, 60), Scenario::bad_network);
+    }
+}
+
+#[test]
 fn a_subscription_catches_up_on_a_node_whose_reads_take_seconds() {
     // With this seed, the last item arrives while the subscriber waits for a read of its own.
     let seed = 1_701_338;

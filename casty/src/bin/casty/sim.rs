@@ -70,6 +70,8 @@ enum Kind {
     Long,
     /// Short faults, then slow links over which calls must still succeed
     Slow,
+    /// A large write or a backlog over narrow links, or a reconnect while name lookups fail
+    Network,
     /// Only splits, moves, rolling restarts and nodes that leave
     Orderly,
     /// A backup during short faults, then a restore; nodes have disks
@@ -105,6 +107,7 @@ impl Kind {
             8 => Self::Long,
             12 => Self::Slow,
             9 => Self::Damage,
+            3 => Self::Network,
             _ => Self::Short,
         }
     }
@@ -229,6 +232,7 @@ impl Options {
                 scenario.mixed();
                 scenario.slow_links();
             }),
+            Kind::Network => sim.faults(Faults::none()).lasting(Duration::ZERO).run_one(seed, Scenario::bad_network),
             Kind::Orderly => sim.faults(Faults::orderly()).run_one(seed, Scenario::mixed),
             Kind::Restore => sim.restore().run_one(seed, |scenario| {
                 scenario.mixed();

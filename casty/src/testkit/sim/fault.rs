@@ -85,6 +85,10 @@ pub enum FaultKind {
     /// In a quarter of the runs, all nodes are killed or shut down between the founding of the cluster and its first rise. Only occurs in a
     /// cluster with disks.
     EarlyStop,
+    /// All connections of a machine share 1 to 20 Mbit/s in each direction, and a buffer that delays each of them when it is full.
+    NarrowLink,
+    /// The name lookups of a machine take seconds, or fail.
+    SlowLookups,
 }
 
 impl FaultKind {
@@ -126,6 +130,8 @@ impl FaultKind {
             Self::DamagedJournal,
             Self::HungDisk,
             Self::EarlyStop,
+            Self::NarrowLink,
+            Self::SlowLookups,
         ])
     }
 
@@ -207,6 +213,9 @@ impl Faults {
     }
 }
 
+/// The bytes a second that a link of 1 Mbit/s carries.
+pub(super) const MEGABIT: u64 = 125_000;
+
 /// One fault of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -224,6 +233,15 @@ pub(super) enum Fault {
     Delay {
         pairs: Vec<(usize, usize)>,
         round_trip: Duration,
+    },
+    NarrowLinks {
+        nodes: Vec<usize>,
+        megabits: u64,
+    },
+    /// A lookup that would take more than ten seconds fails.
+    SlowLookups {
+        nodes: Vec<usize>,
+        by: Duration,
     },
     BrokenConnections {
         a: usize,
@@ -319,6 +337,8 @@ impl fmt::Display for Fault {
             Self::Delay { pairs, round_trip } => {
                 write!(f, "round trips between the nodes {pairs:?} take {round_trip:?}")
             }
+            Self::NarrowLinks { nodes, megabits } => write!(f, "the nodes {nodes:?} have {megabits} Mbit/s"),
+            Self::SlowLookups { nodes, by } => write!(f, "the name lookups of the nodes {nodes:?} take {by:?}"),
             Self::BrokenConnections { a, b } => write!(f, "connections between node-{a} and node-{b} break"),
             Self::Crash { node, power: false } => write!(f, "node-{node} is killed"),
             Self::Crash { node, power: true } => write!(f, "node-{node} loses power"),

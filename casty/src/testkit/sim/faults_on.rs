@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fault::{Fault, FaultKind};
+use super::fault::{Fault, FaultKind, MEGABIT};
 use super::host::Host;
 use super::losses::Losses;
 use super::net::{Links, Network};
@@ -69,6 +69,7 @@ impl ActiveFaults {
             Fault::SlowDisk { node, by } => slow_disk(&hosts[*node], *by),
             Fault::SlowDisks { by } => hosts.iter().zip(by).for_each(|(host, by)| slow_disk(host, *by)),
             Fault::Cut { .. } | Fault::SlowLink { .. } | Fault::Delay { .. } => {}
+            Fault::NarrowLinks { .. } | Fault::SlowLookups { .. } => {}
         }
         self.active.push(ActiveFault { fault, until });
         network.set_links(self.links());
@@ -161,6 +162,10 @@ impl ActiveFaults {
                         links.delay(*b, *a, *round_trip / 2);
                     }
                 }
+                Fault::NarrowLinks { nodes, megabits } => {
+                    nodes.iter().for_each(|node| links.narrow(*node, megabits * MEGABIT));
+                }
+                Fault::SlowLookups { nodes, by } => nodes.iter().for_each(|node| links.slow_lookups(*node, *by)),
                 _ => {}
             }
         }

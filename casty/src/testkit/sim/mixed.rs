@@ -70,6 +70,17 @@ impl Scenario {
         self.while_slow = Some(Check::new(invariant, workload::steady_calls::check));
     }
 
+    /// Adds one lasting fault of the network after the others, and checks that the cluster makes progress: a large write over narrow
+    /// links, a backlog for a node behind a narrow link, or broken connections while name lookups fail.
+    ///
+    /// Calls have to succeed, data has to be sent once and at the speed of the link, and no leader may change without a cause. The
+    /// cluster waits for unreachable nodes in such a run, so it needs [disks](Sim::durable) if its other faults kill nodes.
+    pub fn bad_network(&mut self) {
+        self.has_bad_network = true;
+        self.client(workload::steady_calls::start);
+        self.client(workload::large_values::start);
+    }
+
     /// Adds reads and writes of many entities, on disks that lie after the other faults: they flip bits, lose and misplace writes, fail
     /// reads, or return to an earlier state. No wrong value may reach a client or another replica, and a damaged node has to
     /// repair itself.

@@ -13,6 +13,7 @@ const SHORTEST: Duration = Duration::from_millis(20);
 
 const SLOW_LINK_MOST: Duration = Duration::from_millis(500);
 const SLOW_DISK_MOST: Duration = Duration::from_millis(250);
+const LOOKUP_MOST: Duration = Duration::from_secs(5);
 const CLOCK_JUMP_MOST: Duration = Duration::from_secs(5);
 
 /// How many nodes are seeds. They have the lowest numbers.
@@ -143,6 +144,8 @@ impl Plan {
             FaultKind::ZoneLoss => Fault::ZoneLoss {
                 nodes: (0..self.nodes).filter(|other| other % self.zones == node % self.zones).collect(),
             },
+            FaultKind::NarrowLink => Fault::NarrowLinks { nodes: vec![node], megabits: self.rng.random_range(1..=20) },
+            FaultKind::SlowLookups => Fault::SlowLookups { nodes: vec![node], by: self.between(SHORTEST, LOOKUP_MOST) },
             FaultKind::Pause => Fault::Pause { node, clock_stops: false },
             FaultKind::Freeze => Fault::Pause { node, clock_stops: true },
             FaultKind::ClockJump => {

@@ -29,6 +29,8 @@ pub struct Scenario {
     pub(super) upgrades: bool,
     /// Whether disks are damaged or reverted after the other faults.
     pub(super) has_lying_disks: bool,
+    /// Whether narrow links or failing lookups follow the other faults.
+    pub(super) has_bad_network: bool,
 }
 
 /// Changes the configuration of the node with this number.
@@ -61,6 +63,7 @@ impl Scenario {
             programs,
             upgrades,
             has_lying_disks: false,
+            has_bad_network: false,
         }
     }
 

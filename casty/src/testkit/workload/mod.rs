@@ -28,6 +28,7 @@ mod reads;
 mod runs;
 mod rush;
 mod shelves;
+pub(super) mod large_values;
 pub(super) mod steady_calls;
 mod surroundings;
 mod tellers;

@@ -25,6 +25,17 @@ pub(in crate::testkit::sim) struct Links {
     delays: StableMap<(Host, Host), Duration>,
     /// The extra latency of all links.
     distance: Duration,
+    /// The bandwidth of single hosts in each direction, in bytes a second.
+    narrow: StableMap<Host, u64>,
+    /// How long the lookups of single hosts take.
+    lookups: StableMap<Host, Duration>,
+}
+
+/// A narrow link, whose buffer all connections through it share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Bottleneck {
+    From(Host),
+    To(Host),
 }
 
 impl Links {
@@ -47,6 +58,29 @@ impl Links {
     /// Makes each delivery on a link take exactly `by` longer.
     pub(in crate::testkit::sim) fn delay(&mut self, from: Host, to: Host, by: Duration) {
         self.delays.insert((from, to), by);
+    }
+
+    /// Limits the bandwidth of a host. All its connections share that, in each direction.
+    pub(in crate::testkit::sim) fn narrow(&mut self, host: Host, bytes_a_second: u64) {
+        self.narrow.insert(host, bytes_a_second);
+    }
+
+    /// Makes each name lookup of a host take this long.
+    pub(in crate::testkit::sim) fn slow_lookups(&mut self, host: Host, by: Duration) {
+        self.lookups.insert(host, by);
+    }
+
+    /// Returns the narrow link between two hosts with its bandwidth, if there is one.
+    pub(super) fn bottleneck(&self, from: Host, to: Host) -> Option<(Bottleneck, u64)> {
+        if from == to {
+            return None;
+        }
+        let sending = self.narrow.get(&from).map(|rate| (Bottleneck::From(from), *rate));
+        sending.or_else(|| self.narrow.get(&to).map(|rate| (Bottleneck::To(to), *rate)))
+    }
+
+    pub(super) fn lookup_time(&self, host: Host) -> Duration {
+        self.lookups.get(&host).copied().unwrap_or_default()
     }
 
     /// Whether a link delivers anything.

@@ -9,6 +9,7 @@ mod listener;
 mod network;
 mod pipe;
 mod stream;
+mod traffic;
 mod view;
 
 pub(super) use links::Links;

@@ -13,6 +13,7 @@ use rand::rngs::StdRng;
 use super::dial::Dial;
 use super::links::{Host, Links};
 use super::pipe::{Pipe, Segment};
+use super::traffic::Traffic;
 use crate::base::StableMap;
 use crate::testkit::sim::clock::SimClock;
 use crate::testkit::sim::trace::Trace;
@@ -30,6 +31,7 @@ pub(in crate::testkit::sim) struct Network {
 pub(super) struct State {
     pub(super) rng: StdRng,
     pub(super) links: Links,
+    pub(super) traffic: Traffic,
     /// Hosts without power. They send nothing, so their peers do not see their connections close.
     pub(super) powered_off: BTreeSet<Host>,
     pub(super) listeners: StableMap<String, Listening>,
@@ -57,6 +59,7 @@ impl Network {
         let state = State {
             rng: StdRng::seed_from_u64(seed),
             links: Links::default(),
+            traffic: Traffic::default(),
             powered_off: BTreeSet::new(),
             listeners: StableMap::default(),
             dials: BTreeMap::new(),
@@ -69,6 +72,11 @@ impl Network {
     /// Replaces the state of the links between the hosts.
     pub(in crate::testkit::sim) fn set_links(&self, links: Links) {
         self.lock().links = links;
+    }
+
+    /// Returns the bytes that were sent from one host to another since the last call.
+    pub(in crate::testkit::sim) fn take_counts(&self) -> StableMap<(Host, Host), u64> {
+        self.lock().traffic.take_counts()
     }
 
     /// Breaks every connection between two hosts.
@@ -113,6 +121,7 @@ impl Network {
     pub(in crate::testkit::sim) fn deliver(&self) {
         let (now, mut state) = (self.clock.now(), self.lock());
         state.finish_dials(now);
+        state.traffic.wake_writers();
         let State { links, powered_off, connections, .. } = &mut *state;
         for (id, connection) in connections.iter_mut() {
             for direction in 0..2 {

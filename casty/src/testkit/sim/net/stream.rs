@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -59,11 +59,23 @@ impl AsyncWrite for SimStream {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         };
         let (from, to) = (connection.pipes[self.end].from, connection.pipes[self.end].to);
-        let due = state.due(now, from, to);
-        match state.connections.get_mut(&self.connection) {
-            Some(connection) => connection.pipes[self.end].poll_write(cx, bytes, due),
-            None => Poll::Ready(Err(io::ErrorKind::BrokenPipe.into())),
+        let narrow = state.links.bottleneck(from, to);
+        let room = match narrow {
+            Some(narrow) => state.traffic.room(narrow, now, bytes.len(), cx.waker()),
+            None => Some((bytes.len(), now)),
+        };
+        let Some((room, left_at)) = room else { return Poll::Pending };
+
+        let due = state.due(left_at, from, to);
+        let Some(connection) = state.connections.get_mut(&self.connection) else {
+            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
+        };
+        let written = ready!(connection.pipes[self.end].poll_write(cx, &bytes[..room], due))?;
+        state.traffic.count(from, to, written);
+        if let Some((bottleneck, _)) = narrow {
+            state.traffic.occupy(bottleneck, left_at);
         }
+        Poll::Ready(Ok(written))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -1,6 +1,7 @@
 //! One run of a simulation. Each step advances the time, ends faults, delivers data, runs the nodes, and checks the invariants.
 //! Faults begin between two steps.
 
+mod bad_network;
 mod conditions;
 mod damage;
 mod repair;
@@ -127,6 +128,7 @@ impl Simulation {
         let long_fault = sim.has_long_fault.then(|| LongFault::draw(sim, seed));
         let damage_plan = (scenario.has_lying_disks && sim.durable).then(|| DamagePlan::of(sim, seed));
         let is_awaited = long_fault.as_ref().is_some_and(|long| long.is_awaited)
+            || scenario.has_bad_network
             || damage_plan.is_some_and(|plan| plan.is_awaited(seed));
         let config = config.remove_after(if is_awaited { REMOVE_LATE_AFTER } else { REMOVE_AFTER });
         let config = config.durability(Durability::balanced().replicas(sim.replicas));
@@ -227,6 +229,9 @@ impl Simulation {
         self.finish_rollouts(sim)?;
         if let Some(check) = self.scenario.while_slow.take() {
             self.run_slow_links(sim, &check)?;
+        }
+        if self.scenario.has_bad_network {
+            self.run_bad_network(sim)?;
         }
         if let Some(plan) = self.damage_plan {
             self.run_damage(sim, plan)?;
@@ -405,7 +410,11 @@ impl Simulation {
         {
             return;
         }
-        self.note(format!("fault: {fault}, until {:.3} s", until.as_secs_f64()));
+        if until == Duration::MAX {
+            self.note(format!("fault: {fault}"));
+        } else {
+            self.note(format!("fault: {fault}, until {:.3} s", until.as_secs_f64()));
+        }
         self.active_faults.begin(fault, until, &mut self.hosts, &self.network);
         self.shared.may_miss_writes.store(self.active_faults.losses.concern_entities(), Ordering::Relaxed);
     }
