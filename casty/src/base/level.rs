@@ -132,6 +132,9 @@ impl Level {
     /// The level from which a table records that its group has lost committed entries.
     pub(crate) const RECORDED_LOSSES: u16 = 5;
 
+    /// The level that both ends of a connection must read for its send window, and for the pieces of large frames.
+    pub(crate) const SEND_WINDOWS: u16 = 5;
+
     /// The level from which the address in a message or in a state may name an entity.
     pub(crate) const ENTITY_ADDRESSES: u16 = 5;
 

@@ -1,5 +1,7 @@
 //! The limits of what a node stores for its peers.
 
+use super::wire::FRAME_BYTES_MAX;
+
 /// The number of bytes that may wait for one peer on the bulk lane. An empty lane accepts one frame of any allowed
 /// size.
 pub const BULK_BYTES_MAX: usize = 64 << 20;
@@ -59,3 +61,12 @@ pub(crate) const GOSSIP_BYTES_MAX: usize = 16 << 10;
 
 /// The number of peers whose last failure is remembered, so that it is not logged again.
 pub(crate) const NOTED_MAX: usize = 1_024;
+
+/// The bytes of all frames of which a connection has carried only a part. That is the largest frame, and 16 MiB of others.
+pub(crate) const SPLIT_BYTES_MAX: usize = FRAME_BYTES_MAX + (16 << 20);
+
+/// Later frames may overtake a reply of more than this many bytes.
+pub(crate) const OVERTAKEN_BYTES_MIN: usize = 64 << 10;
+
+/// A group waits before its next append while more than this many of its bytes wait for a peer.
+pub(crate) const GROUP_BYTES_MAX: usize = 64 << 10;

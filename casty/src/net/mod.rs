@@ -61,7 +61,7 @@ pub(crate) use self::wrong_secrets::WrongSecrets;
 pub(crate) use self::gateway::GatewayLink;
 #[cfg(feature = "sim")]
 pub(crate) use self::gateway::{Departed, Envelope, News, Relayed};
-pub(crate) use self::limits::KNOWN_NODES_MAX;
+pub(crate) use self::limits::{KNOWN_NODES_MAX, OVERTAKEN_BYTES_MIN};
 pub(crate) use self::listening::Listening;
 #[cfg(feature = "sim")]
 pub(crate) use self::membership::{accepts_gossip, samples};
@@ -71,7 +71,8 @@ pub(crate) use self::wire::Labels;
 
 use self::membership::Input;
 use self::mesh::Mesh;
-use crate::base::NodeKey;
+use self::transport::Order;
+use crate::base::{GroupId, NodeKey};
 
 /// The longest time that a leaving node waits for its last frames to be sent.
 const LEAVE_MAX: Duration = Duration::from_secs(1);
@@ -157,7 +158,7 @@ impl Cluster {
     /// the same node.
     ///
     /// `Ok` means that the frame is queued, not that it was received. If the link breaks, queued frames are lost.
-    /// Frames of one lane arrive in the order in which they were queued.
+    /// Frames of one lane arrive in the order in which they were queued, with the exception that [`Lane`] names.
     ///
     /// # Errors
     ///
@@ -174,6 +175,24 @@ impl Cluster {
             Some(lanes) => lanes.push(lane, kind, encode),
             None => clients.send((me.key, links, &**inbound), to, kind, encode),
         }
+    }
+
+    /// Queues entries or a chunk of a snapshot on the bulk lane, behind the earlier ones of their group. Returns whether the group should
+    /// [wait](Self::group_sent) before it sends more.
+    pub(crate) fn send_of_group(
+        &self,
+        to: NodeKey,
+        group: GroupId,
+        encode: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<bool, SendFailure> {
+        let lanes = self.mesh.links.get(to).ok_or(SendFailure::NotConnected)?;
+        lanes.get(Lane::Bulk).push_in(Order::Group(group), Kind::RAFT, encode)
+    }
+
+    /// Returns a future that waits until the frames of a group have left or their link has ended, or `None` if no frame waits.
+    pub(crate) fn group_sent(&self, to: NodeKey, group: GroupId) -> Option<BoxFuture<'static, ()>> {
+        let lanes = self.mesh.links.get(to).filter(|lanes| lanes.get(Lane::Bulk).has_frames_of(group))?;
+        Some(async move { lanes.get(Lane::Bulk).group_sent(group).await }.boxed())
     }
 
     /// Returns whether this key belongs to a known client. A client is known once it has connected to this node or has

@@ -10,11 +10,11 @@ use parking_lot::RwLock;
 use super::config::Levels;
 use super::control::ControlMessage;
 use super::peers::Capability;
-use crate::base::{NodeKey, label, line};
+use crate::base::{GroupId, NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
 use crate::net::{Cluster, Lane, Member, RoundTrip};
-use crate::raft::Links;
+use crate::raft::{DataSent, Links};
 
 /// Sends frames over the links of the cluster.
 ///
@@ -146,6 +146,23 @@ impl Links for NodeLinks {
             out.extend_from_slice(&cluster_id.to_le_bytes());
             encode(out);
         })
+    }
+
+    fn send_data(&self, to: NodeKey, group: GroupId, encode: &mut dyn FnMut(&mut Vec<u8>)) -> DataSent {
+        let Some((cluster, cluster_id)) = self.cluster().zip(self.cluster_id.get()) else { return DataSent::No };
+        let sent = cluster.send_of_group(to, group, |out| {
+            out.extend_from_slice(&cluster_id.to_le_bytes());
+            encode(out);
+        });
+        match sent {
+            Ok(false) => DataSent::Yes,
+            Ok(true) => DataSent::Crowded,
+            Err(_) => DataSent::No,
+        }
+    }
+
+    fn data_sent(&self, to: NodeKey, group: GroupId) -> Option<BoxFuture<'static, ()>> {
+        self.cluster()?.group_sent(to, group)
     }
 
     fn is_up(&self, to: NodeKey) -> bool {

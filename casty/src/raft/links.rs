@@ -1,6 +1,19 @@
 //! The connections between nodes, as a host uses them.
 
-use crate::base::NodeKey;
+use futures_util::future::BoxFuture;
+
+use crate::base::{GroupId, NodeKey};
+
+/// What has happened to a frame with entries or with a chunk of a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataSent {
+    /// It was not queued, because the peer is not connected.
+    No,
+    /// It is queued.
+    Yes,
+    /// It is queued, and the group should [wait](Links::data_sent) before it sends more.
+    Crowded,
+}
 
 /// The consensus lane to every peer.
 ///
@@ -10,6 +23,16 @@ pub trait Links: Send + Sync + 'static {
     /// Queues one frame, which `encode` appends to the buffer of the lane. Returns `false` if the peer is not connected
     /// or the lane is full. In this case nothing was queued, and `encode` may not have been called.
     fn send(&self, to: NodeKey, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool;
+
+    /// Queues a frame with entries or with a chunk of a snapshot. It only keeps its order with the other such frames of its group.
+    fn send_data(&self, to: NodeKey, _group: GroupId, encode: &mut dyn FnMut(&mut Vec<u8>)) -> DataSent {
+        if self.send(to, encode) { DataSent::Yes } else { DataSent::No }
+    }
+
+    /// Returns a future that waits until such frames of a group have left or their link has ended, or `None` if none of them waits.
+    fn data_sent(&self, _to: NodeKey, _group: GroupId) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
 
     /// Returns whether the peer is connected. A request that is sent while the peer is connected is either answered, or
     /// [`Host::link_down`](super::Host::link_down) is called.

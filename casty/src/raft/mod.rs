@@ -31,7 +31,7 @@ pub use group::{Group, GroupStatus, ProposalDone, Proposed};
 pub use host::Host;
 pub(crate) use host::Start;
 pub use leader::{LeaderId, Leadership};
-pub use links::Links;
+pub use links::{DataSent, Links};
 pub(crate) use lost::{LOST_TWICE, LostLeaders};
 pub use machine::{Machine, MachineSnapshot, Read};
 pub(crate) use retention::{Demand, Retention};

@@ -29,8 +29,7 @@ pub struct RaftSettings {
     /// small, and also the amount of state that is only in memory. At four times this size, the group applies nothing
     /// until the state is saved.
     pub checkpoint_bytes: u64,
-    /// The size of a snapshot chunk, in bytes. It is small, because heartbeats have to wait behind a chunk. A row that
-    /// is larger than this gets its own chunk.
+    /// The size of a snapshot chunk, in bytes. A row that is larger than this gets its own chunk.
     pub snapshot_chunk_bytes: usize,
     /// The largest number of bytes of a received snapshot that are held in memory. Rows of a table on disk do not
     /// count.

@@ -20,14 +20,16 @@ const KINDS: &[(&str, Kind)] = &[
     ("control", Kind::NODE),
 ];
 
+/// The connection itself reads these frames, and ends if it cannot: compressed ones, pieces, marks and echoes.
+const OF_CONNECTION: [Kind; 4] = [Kind::COMPRESSED, Kind(11), Kind(12), Kind(13)];
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn frames_of_every_kind_with_bodies_of_every_kind_do_no_harm() {
     let mut siege = Siege::begin().await;
     let mut stranger = Stranger::link(&siege.address(), CLUSTER, "stranger").await.unwrap();
     siege
         .during(async {
-            // A compressed frame that cannot be decompressed closes the connection.
-            for kind in (0..=u8::MAX).map(Kind).filter(|kind| *kind != Kind::COMPRESSED) {
+            for kind in (0..=u8::MAX).map(Kind).filter(|kind| !OF_CONNECTION.contains(kind)) {
                 for length in [0, 1, 7, 8, 9, 100, 5_000] {
                     stranger.frame(kind, &noise(u64::from(kind.0), length)).await.expect("the connection is open");
                 }
@@ -108,6 +110,22 @@ async fn a_peer_that_sends_invalid_frames_is_disconnected() {
             let mut link = Stranger::link(&address, CLUSTER, &format!("stranger-{number}")).await.unwrap();
             link.frame(Kind::PING, &[]).await.unwrap();
             let _ = link.write(ending).await;
+            link.closed().await;
+        })))
+        .await;
+    siege.join_node().await;
+    siege.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_that_sends_noise_in_the_frames_of_the_connection_is_disconnected() {
+    let mut siege = Siege::begin().await;
+    let address = siege.address();
+    let frames = OF_CONNECTION.into_iter().flat_map(|kind| [0, 1, 7, 9, 100, 5_000].map(|length| (kind, length)));
+    siege
+        .during(join_all(frames.map(async |(kind, length)| {
+            let mut link = Stranger::link(&address, CLUSTER, &format!("stranger-{}-{length}", kind.0)).await.unwrap();
+            let _ = link.frame(kind, &noise(u64::from(kind.0), length)).await;
             link.closed().await;
         })))
         .await;

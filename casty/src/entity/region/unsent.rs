@@ -9,7 +9,8 @@ use super::open::Outbox;
 use super::{Region, RegionParts, Signal};
 use crate::base::{CollectTree, NodeKey, SessionId};
 use crate::entity::Router;
-use crate::entity::protocol::{RouterMessage, WORDS_BYTES_MAX, encode_to_router};
+use crate::entity::protocol::{RouterMessage, encode_to_router};
+use crate::net::OVERTAKEN_BYTES_MIN;
 use crate::net::wire::Kind;
 
 /// The most bytes of messages that wait for room in the queue of one connected peer. The queue itself takes as many.
@@ -63,7 +64,8 @@ fn post(parts: &RegionParts, to: NodeKey, messages: &mut Vec<RouterMessage>) {
         let mut bytes = 0;
         let mut fits = |message: &RouterMessage| {
             bytes += message.bytes();
-            bytes <= WORDS_BYTES_MAX && !matches!(message, RouterMessage::HoldsThread { .. })
+            // Later frames overtake a large one, which should not take small replies with it.
+            bytes <= OVERTAKEN_BYTES_MIN / 2 && !matches!(message, RouterMessage::HoldsThread { .. })
         };
         let count = messages.iter().take_while(|message| fits(message)).count().max(1);
         if !parts

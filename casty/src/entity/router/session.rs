@@ -68,6 +68,9 @@ pub(super) struct Session {
 /// continue. A handler may just be slow, so the time doubles with each attempt.
 const SILENCE: Duration = Duration::from_secs(1);
 
+/// The speed that is assumed for large requests: a link of 5 Mbit/s, which carries each of them five times.
+const NARROW_BYTES_A_SECOND: usize = 125_000;
+
 /// How many times the silence doubles.
 const SILENCE_DOUBLINGS: u32 = 4;
 
@@ -96,7 +99,14 @@ impl Session {
 
     /// Returns whether no answer has arrived for too long although requests are in flight.
     pub(super) fn is_silent(&self, now: Instant) -> bool {
-        self.open.is_some() && !self.is_idle() && self.silent_at.is_some_and(|at| at <= now)
+        let is_overdue = |at| at <= now && at + self.travel_time() <= now;
+        self.open.is_some() && !self.is_idle() && self.silent_at.is_some_and(is_overdue)
+    }
+
+    /// Returns how long the unanswered requests may need to reach the leader and its followers. Sending them again would only add to that.
+    fn travel_time(&self) -> Duration {
+        let bytes: usize = self.slots.iter().flatten().map(|pending| pending.body.len()).sum();
+        Duration::from_secs((bytes / NARROW_BYTES_A_SECOND) as u64)
     }
 
     /// Returns how many sequences there are from the oldest unanswered request to the newest one.

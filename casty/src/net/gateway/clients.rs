@@ -14,7 +14,7 @@ use super::{may_pass, outbox};
 use crate::base::{Level, NodeKey, SharedSort, StableMap, line};
 use crate::codec::encode;
 use crate::net::limits::{CLIENT_BYTES_MAX, CLIENTS_KNOWN_MAX, CLIENTS_MAX};
-use crate::net::transport::{Lane, Links, Outbox};
+use crate::net::transport::{Links, Order, Outbox};
 use crate::net::wire::{Access, Kind, Reason};
 use crate::net::{Inbound, SendFailure};
 
@@ -150,7 +150,11 @@ impl ClientConnection {
         if is_reply && !self.sends_counts() {
             inbound.count_calls(client, kind, &body);
         }
-        self.outbox.push(Kind::RELAY, |out| Envelope::write(from, kind, out, |out| out.extend_from_slice(&body)))
+        self.relay(from, kind, |out| out.extend_from_slice(&body))
+    }
+
+    fn relay(&self, from: NodeKey, kind: Kind, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendFailure> {
+        self.outbox.push_in(Order::of(kind), Kind::RELAY, |out| Envelope::write(from, kind, out, encode)).map(drop)
     }
 }
 
@@ -202,12 +206,10 @@ impl Clients {
                 encode(&mut body);
                 connection.pass(inbound, to, me, kind, body.into())
             }
-            (Route::Local(connection), _) => {
-                connection.outbox.push(Kind::RELAY, |out| Envelope::write(me, kind, out, encode))
-            }
+            (Route::Local(connection), _) => connection.relay(me, kind, encode),
             (Route::Via(node), nonce) => {
                 let write = |out: &mut Vec<u8>| Relayed::write((to, nonce), false, kind, out, encode);
-                links.send(node, Lane::Bulk, Kind::RELAY, write)
+                links.relay(node, kind, write)
             }
         }
     }

@@ -16,7 +16,7 @@ use super::envelope::Envelope;
 use super::{outbox, write};
 use crate::base::{NodeKey, StableMap, label, line, spawn_boxed};
 use crate::net::limits::BULK_BYTES_MAX;
-use crate::net::transport::{Connector, DialledConnection, Outbox};
+use crate::net::transport::{Connector, DialledConnection, FrameAssembler, Outbox};
 use crate::net::trust::Trust;
 use crate::net::wire::{FRAME_BYTES_MAX, FrameError, Kind, Member, Purpose};
 use crate::net::{Inbound, Net, SendFailure, Timings};
@@ -158,7 +158,7 @@ impl DirectConnections {
     /// Returns why the connection has failed or ended.
     async fn connect(&self, node: NodeKey, address: &str, closed: &CancellationToken) -> String {
         let purpose = Purpose::Direct { nonce: self.nonce.fetch_add(1, Ordering::Relaxed) + 1 };
-        let DialledConnection { mut reader, writer, .. } =
+        let DialledConnection { terms, mut reader, writer, .. } =
             match self.dialler.connector(&self.me).connect(address, purpose).await {
                 Ok(dialled) if dialled.member.key == node => dialled,
                 // A load balancer may have the address of all nodes.
@@ -166,13 +166,17 @@ impl DirectConnections {
                 Err(error) => return error.to_string(),
             };
         let queue = Arc::new(outbox(BULK_BYTES_MAX));
+        if terms.has_window() {
+            queue.open_window();
+        }
         let outgoing = queue.clone();
         let timings = self.dialler.timings.clone();
         let mut writing = AbortOnDropHandle::new(tokio::spawn(async move { write(writer, &outgoing, &timings).await }));
         reader.set_bytes_max(FRAME_BYTES_MAX);
         let mut replied_at = Instant::now();
         let reading = async {
-            while let Some((kind, body)) = reader.next(self.dialler.timings.silence_max).await? {
+            let mut assembler = FrameAssembler::default();
+            while let Some((kind, body)) = assembler.next(&mut reader, &queue, self.dialler.timings.silence_max).await? {
                 match kind {
                     // The node has admitted the connection. Its further news are those of the gateway.
                     Kind::NEWS => self.open(node, &queue, closed),

@@ -14,7 +14,7 @@ use super::{may_be_relayed, timings, write};
 use crate::base::{NodeKey, label, line};
 use crate::codec::{decode, encode};
 use crate::net::mesh::Mesh;
-use crate::net::transport::{AcceptedConnection, Lane, within};
+use crate::net::transport::{AcceptedConnection, FrameAssembler, Lane, within};
 use crate::net::wire::{FRAME_BYTES_MAX, FrameError, Kind};
 use crate::net::{PeerEvent, SendFailure};
 
@@ -41,6 +41,9 @@ pub(in crate::net) async fn serve(
         return mesh.failures.log("clients", "a handshake with a client failed", &error);
     }
     connection.level.get_or_init(|| accepted.terms().features.level().unwrap_or(0));
+    if accepted.terms().has_window() {
+        connection.outbox.open_window();
+    }
     accepted.reader.set_bytes_max(FRAME_BYTES_MAX);
     let silence_max = timings(&mesh.timings).silence_max;
     let first = tokio::select! {
@@ -110,7 +113,8 @@ async fn exchange(
     let mut writing = AbortOnDropHandle::new(mesh.tasks.spawn(writing));
     let key = hello.member.key;
     let reading = async {
-        while let Some((kind, body)) = reader.next(timings.silence_max).await? {
+        let mut assembler = FrameAssembler::default();
+        while let Some((kind, body)) = assembler.next(&mut reader, &connection.outbox, timings.silence_max).await? {
             match kind {
                 Kind::PING => {}
                 Kind::RELAY => {
@@ -178,7 +182,7 @@ async fn pass_on(mesh: &Mesh, from: (NodeKey, u64), envelope: Envelope) {
     }
     loop {
         let write = |out: &mut Vec<u8>| Relayed::write(from, true, kind, out, |out| out.extend_from_slice(&body));
-        match mesh.links.send(peer, Lane::Bulk, Kind::RELAY, write) {
+        match mesh.links.relay(peer, kind, write) {
             Ok(()) => return,
             Err(SendFailure::Full { .. }) => mesh.links.room(peer).await,
             // The client has already been notified that the link broke.

@@ -23,7 +23,7 @@ use super::{outbox, timings, write};
 use crate::base::{BoxError, CollectTree, NodeKey, SharedSort, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
 use crate::net::limits::{BULK_BYTES_MAX, DISCOVERED_MAX};
-use crate::net::transport::{DialledConnection, FailureLog, Outbox};
+use crate::net::transport::{DialledConnection, FailureLog, FrameAssembler, Outbox};
 use crate::net::trust::Trust;
 use crate::net::wire::{FRAME_BYTES_MAX, FrameError, Kind, Member, Purpose, Role};
 use crate::net::{ClusterError, Discovery, Inbound, Net, PeerEvent, SendFailure, Settings};
@@ -350,8 +350,11 @@ impl Shared {
     /// Reads and writes frames until the connection ends. Returns the reason and, if the connection broke, the node at
     /// its other end.
     async fn exchange(&self, dialled: DialledConnection) -> (String, Option<NodeKey>) {
-        let DialledConnection { member, mut reader, writer, .. } = dialled;
+        let DialledConnection { member, terms, mut reader, writer, .. } = dialled;
         let (outbox, over) = (Arc::new(outbox(BULK_BYTES_MAX)), CancellationToken::new());
+        if terms.has_window() {
+            outbox.open_window();
+        }
         *self.current.lock() = over.clone();
         *self.last_addr.lock() = Some(member.addr.clone());
         self.state().outbox = Some(outbox.clone());
@@ -363,7 +366,8 @@ impl Shared {
         let mut writing = AbortOnDropHandle::new(tokio::spawn(writing));
         reader.set_bytes_max(FRAME_BYTES_MAX);
         let reading = async {
-            while let Some((kind, body)) = reader.next(self.dialler.timings.silence_max).await? {
+            let mut assembler = FrameAssembler::default();
+            while let Some((kind, body)) = assembler.next(&mut reader, &outbox, self.dialler.timings.silence_max).await? {
                 match kind {
                     Kind::PING => {}
                     Kind::NEWS => match decode(&body) {

@@ -71,11 +71,11 @@ pub(super) struct TestLink {
     pub(super) bulk: DialledConnection,
 }
 
-/// Returns the next frame that is not a ping.
+/// Returns the next frame that is neither a ping nor a mark.
 pub(super) async fn next(lane: &mut DialledConnection) -> Option<(Kind, Bytes)> {
     loop {
         match lane.reader.next(DEADLINE).await.ok()? {
-            Some((Kind::PING, _)) => {}
+            Some((Kind::PING | Kind::MARK, _)) => {}
             frame => return frame,
         }
     }

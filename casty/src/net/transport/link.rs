@@ -43,6 +43,9 @@ impl Link {
         let lanes = Arc::new(Lanes::new(mesh.compression.above().filter(|_| reads_lz4), features, |lane| {
             meters::sent_bytes(&mesh.cluster_name, &peer.id, lane)
         }));
+        if bulk.terms.has_window() {
+            lanes.get(Lane::Bulk).open_window();
+        }
         let open = mesh.links.open(key, lanes.clone());
         if mesh.leaving.is_cancelled() {
             lanes.seal();
@@ -51,12 +54,19 @@ impl Link {
         mesh.notify(PeerEvent::LinkUp(key));
         // This fails if the membership task has ended. Then the event no longer matters.
         let _ = mesh.gossip.send(Input::LinkUp(peer.clone())).await;
-        let read = |Connection { terms, mut reader, writer }| {
+        let read = |lane, Connection { terms, mut reader, writer }| {
             reader.set_bytes_max(FRAME_BYTES_MAX);
-            let lane = LaneReader { mesh: mesh.clone(), from: peer.clone(), terms, over: over.clone() };
-            (mesh.tasks.spawn(lane.read(reader)), writer)
+            let reading = LaneReader {
+                mesh: mesh.clone(),
+                from: peer.clone(),
+                terms,
+                lanes: lanes.clone(),
+                lane,
+                over: over.clone(),
+            };
+            (mesh.tasks.spawn(reading.read(reader)), writer)
         };
-        let ((control_read, control), (bulk_read, bulk)) = (read(control), read(bulk));
+        let ((control_read, control), (bulk_read, bulk)) = (read(Lane::Control, control), read(Lane::Bulk, bulk));
         let written = CancellationToken::new();
         let reading = async {
             let closed = read_lanes(control_read, bulk_read, &over, mesh.timings.silence_max).await;

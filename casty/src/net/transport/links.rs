@@ -1,12 +1,11 @@
 //! The links that are open now.
 
-use std::pin::pin;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
-use super::outbox::{Lane, Outbox};
+use super::outbox::{Lane, Order, Outbox};
 use crate::base::meters::Counter;
 use crate::base::{NodeKey, SharedSort, StableMap};
 use crate::net::SendFailure;
@@ -31,6 +30,12 @@ impl Links {
         encode: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), SendFailure> {
         self.get(to).ok_or(SendFailure::NotConnected)?.push(lane, kind, encode)
+    }
+
+    /// Queues a frame of this kind in an envelope, for a client or from one.
+    pub(crate) fn relay(&self, to: NodeKey, kind: Kind, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendFailure> {
+        let lanes = self.get(to).ok_or(SendFailure::NotConnected)?;
+        lanes.bulk.push_in(Order::of(kind), Kind::RELAY, encode).map(drop)
     }
 
     pub(crate) fn is_open(&self, to: NodeKey) -> bool {
@@ -64,15 +69,8 @@ impl Links {
 
     /// Waits until the bulk lane to `to` has room, or until that link has ended.
     pub(crate) async fn room(&self, to: NodeKey) {
-        let Some(lanes) = self.get(to) else { return };
-        let mut changed = self.changed.subscribe();
-        let mut room = pin!(lanes.bulk.room());
-        let is_same = || self.get(to).is_some_and(|now| Arc::ptr_eq(&now, &lanes));
-        while is_same() {
-            tokio::select! {
-                () = &mut room => return,
-                changed = changed.changed() => if changed.is_err() { return },
-            }
+        if let Some(lanes) = self.get(to) {
+            lanes.bulk.room().await;
         }
     }
 
@@ -141,7 +139,7 @@ impl Lanes {
     }
 
     /// Returns the queue of a lane.
-    pub(super) fn get(&self, lane: Lane) -> &Outbox {
+    pub(in crate::net) fn get(&self, lane: Lane) -> &Outbox {
         match lane {
             Lane::Control => &self.control,
             Lane::Bulk => &self.bulk,
@@ -157,7 +155,9 @@ pub(super) struct OpenLink {
 
 impl Drop for OpenLink {
     fn drop(&mut self) {
-        self.links.open.write().remove(&self.to);
+        let closed = self.links.open.write().remove(&self.to);
+        // This wakes the senders that wait for room.
+        closed.iter().for_each(|lanes| lanes.seal());
         self.links.changed.send_replace(());
     }
 }

@@ -7,7 +7,10 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use tokio_util::sync::CancellationToken;
 
+use super::assembler::FrameAssembler;
 use super::handshake::Reader;
+use super::links::Lanes;
+use super::outbox::Lane;
 use crate::base::{label, line};
 use crate::net::gateway::relayed;
 use crate::net::membership::Input;
@@ -19,6 +22,8 @@ pub(super) struct LaneReader {
     pub(super) mesh: Arc<Mesh>,
     pub(super) from: Member,
     pub(super) terms: Terms,
+    pub(super) lanes: Arc<Lanes>,
+    pub(super) lane: Lane,
     /// Ends the link.
     pub(super) over: CancellationToken,
 }
@@ -26,6 +31,8 @@ pub(super) struct LaneReader {
 /// The result of reading a lane.
 enum Next {
     Frame((Kind, Bytes)),
+    /// The frame only concerns the connection, or is not complete yet.
+    Nothing,
     /// The peer closed the lane between two frames.
     Closed,
     /// The lane ended for another reason, which was logged.
@@ -37,21 +44,23 @@ impl LaneReader {
     /// if a frame causes a panic, this ends the whole link.
     pub(super) async fn read(self, mut reader: Reader) -> bool {
         let link_ends = self.over.clone().drop_guard();
+        let mut assembler = FrameAssembler::default();
         let mut over = pin!(self.over.cancelled());
         loop {
             // Frames that were already read are handled first. Their number is limited, and `over` is checked before
             // more bytes are read.
             let next = match reader.buffered().transpose() {
-                Some(frame) => self.classify(frame.map(Some)),
+                Some(frame) => frame.map(Some),
                 None if self.over.is_cancelled() => return false,
                 None => tokio::select! {
                     biased;
-                    next = self.next(&mut reader) => next,
+                    next = reader.next(self.mesh.timings.silence_max) => next,
                     () = &mut over => return false,
                 },
             };
-            match next {
+            match self.classify(next, &mut assembler) {
                 Next::Frame(frame) => self.dispatch(frame),
+                Next::Nothing => {}
                 Next::Closed => {
                     link_ends.disarm();
                     return true;
@@ -61,13 +70,14 @@ impl LaneReader {
         }
     }
 
-    async fn next(&self, reader: &mut Reader) -> Next {
-        self.classify(reader.next(self.mesh.timings.silence_max).await)
-    }
-
-    fn classify(&self, next: Result<Option<(Kind, Bytes)>, FrameError>) -> Next {
-        match next.and_then(|next| next.map(|frame| self.decompressed(frame)).transpose()) {
-            Ok(Some(frame)) => Next::Frame(frame),
+    fn classify(&self, next: Result<Option<(Kind, Bytes)>, FrameError>, assembler: &mut FrameAssembler) -> Next {
+        let mut complete = |frame| {
+            let whole = assembler.accept(frame, self.lanes.get(self.lane))?;
+            whole.map(|frame| self.decompressed(frame)).transpose()
+        };
+        match next.and_then(|next| next.map(&mut complete).transpose()) {
+            Ok(Some(Some(frame))) => Next::Frame(frame),
+            Ok(Some(None)) => Next::Nothing,
             Ok(None) => {
                 tracing::debug!(
                     target: "casty::net::transport::reader",

@@ -32,10 +32,15 @@ where
                     return Ok(());
                 }
             }
+            Err(Elapsed) if outbox.is_stuck(timings.write_max) => return Err(stuck(timings)),
             Err(Elapsed) => ping(&mut batch)?,
         }
         write(io, &batch, &mut patience, timings).await?;
     }
+}
+
+fn stuck(timings: &Timings) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, format!("the peer accepted no byte within {:?}", timings.write_max))
 }
 
 /// Replaces the content of `batch` with a ping.
@@ -52,9 +57,7 @@ async fn write<W: AsyncWrite + Unpin>(
     patience: &mut ReusableTimeout,
     timings: &Timings,
 ) -> io::Result<()> {
-    let stuck = |Elapsed| {
-        io::Error::new(io::ErrorKind::TimedOut, format!("the peer accepted no byte within {:?}", timings.write_max))
-    };
+    let stuck = |Elapsed| stuck(timings);
     while !batch.is_empty() {
         let written = patience.within(timings.write_max, io.write(batch)).await.map_err(stuck)??;
         if written == 0 {

@@ -25,6 +25,9 @@ pub(crate) enum FrameError {
     /// A compressed frame is malformed, or the nodes did not agree on compression.
     #[error("a compressed frame cannot be decompressed")]
     BadlyCompressed,
+    /// The pieces of a large frame don't fit together, or a mark is malformed.
+    #[error("a part of a large frame is malformed; check that the other side runs casty, in a matching version")]
+    BadPiece,
     /// No byte arrived, not even a ping.
     #[error("no byte arrived for {after:?}, not even a ping")]
     Silent {

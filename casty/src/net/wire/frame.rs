@@ -22,6 +22,11 @@ const LENGTH_BYTES: usize = 4;
 /// The initial size of a read buffer. The buffer grows to the size of the largest frame that arrives.
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
+/// Returns the size of the frame at the start of `bytes`, including its header.
+pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
+    Some((u32::from_le_bytes(*bytes.first_chunk()?) as usize).saturating_add(LENGTH_BYTES))
+}
+
 /// Appends one frame to `out` and returns the number of added bytes. `encode` appends the body. If the body is larger
 /// than `bytes_max`, or if `encode` panics, `out` keeps its former content.
 pub(crate) fn append(

@@ -27,6 +27,12 @@ impl Kind {
     pub const RELAY: Self = Self(9);
     /// From a node to its clients: changes of the membership and of links. Between nodes: a client has disconnected.
     pub const NEWS: Self = Self(10);
+    /// A part of a large frame: the number of its queue (u32), and its next bytes. Level 5.
+    pub(crate) const PIECE: Self = Self(11);
+    /// Asks the receiver to confirm that it has read this far. The body is a number (u64). Level 5.
+    pub(crate) const MARK: Self = Self(12);
+    /// Returns the number of the latest mark. Level 5.
+    pub(crate) const ECHO: Self = Self(13);
     /// Consensus: votes, appends, snapshots.
     pub const RAFT: Self = Self(16);
     /// A message for an entity.

@@ -11,7 +11,7 @@ mod member;
 
 pub(crate) use compress::{COMPRESSION, compress, decompress};
 pub(crate) use error::{FrameError, HandshakeError, TooLarge};
-pub(crate) use frame::{FRAME_BYTES_MAX, FrameReader, HEAD_BYTES, append};
+pub(crate) use frame::{FRAME_BYTES_MAX, FrameReader, HEAD_BYTES, append, frame_bytes};
 pub(crate) use handshake::{
     ASKING, Access, Channel, Exchange, Features, HANDSHAKE_BYTES_MAX, Hello, NONCE_BYTES, Nonce, PREFACE_FRAME_BYTES,
     Preface, Purpose, Reason, Side, Terms, Versions,

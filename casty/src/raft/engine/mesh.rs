@@ -18,10 +18,10 @@ use super::log::Unflushed;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
-use super::window::ExtraChunks;
+use super::chunk_room::ExtraChunks;
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
-use crate::raft::{Links, RaftSettings, Retention};
+use crate::raft::{DataSent, Links, RaftSettings, Retention};
 use crate::storage::{LogStore, MemoryBudget};
 
 /// The largest number of peer requests that are served at the same time, over all groups. Further requests are refused,
@@ -198,6 +198,12 @@ impl Mesh {
         self.links.send(to, &mut |out| envelope.encode(out))
     }
 
+    /// Queues a frame of a session with entries, or a chunk of a snapshot.
+    pub(super) fn send_data(&self, to: NodeKey, group: GroupId, frame: Frame) -> DataSent {
+        let envelope = Envelope { group, frame };
+        self.links.send_data(to, group, &mut |out| envelope.encode(out))
+    }
+
     /// Sends a request to a peer and waits for the response, at most for `timeout`.
     pub(super) async fn ask(
         &self,
@@ -206,19 +212,19 @@ impl Mesh {
         request: Request,
         timeout: Duration,
     ) -> Result<Response, &'static str> {
-        let (id, peer) = (self.next_id(), self.peer(to));
+        self.begin_ask(to, group, request)?.response(timeout).await
+    }
+
+    /// Queues a request to a peer.
+    pub(super) fn begin_ask(&self, to: NodeKey, group: GroupId, request: Request) -> Result<OpenAsk, &'static str> {
         let (sender, response) = oneshot::channel();
-        peer.lock().asks.insert(id, sender);
-        let _guard = AskGuard { peer: &peer, id };
-        if !self.send(to, group, Frame::Ask { id, request }) {
-            return Err("the peer is not connected, or its lane is full");
-        }
-        match tokio::time::timeout(timeout, response).await {
-            Ok(Ok(Response::Refused)) => Err("the peer does not serve the group"),
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(_)) => Err("the connection to the peer broke"),
-            Err(_) => Err("the peer did not answer in time"),
-        }
+        let ask = OpenAsk { peer: self.peer(to), id: self.next_id(), response };
+        ask.peer.lock().asks.insert(ask.id, sender);
+
+        let is_data = matches!(request, Request::Chunk(_));
+        let frame = Frame::Ask { id: ask.id, request };
+        let is_sent = if is_data { self.send_data(to, group, frame) != DataSent::No } else { self.send(to, group, frame) };
+        if is_sent { Ok(ask) } else { Err("the peer is not connected, or its lane is full") }
     }
 
     /// Handles a frame from a peer, without waiting.
@@ -247,13 +253,25 @@ impl Mesh {
     }
 }
 
-/// Removes a request when its caller no longer waits for the response.
-struct AskGuard<'a> {
-    peer: &'a Peer,
+/// A request that was sent. It is removed when its caller no longer waits for the response.
+pub(super) struct OpenAsk {
+    peer: Arc<Peer>,
     id: u64,
+    response: oneshot::Receiver<Response>,
 }
 
-impl Drop for AskGuard<'_> {
+impl OpenAsk {
+    pub(super) async fn response(mut self, timeout: Duration) -> Result<Response, &'static str> {
+        match tokio::time::timeout(timeout, &mut self.response).await {
+            Ok(Ok(Response::Refused)) => Err("the peer does not serve the group"),
+            Ok(Ok(response)) => Ok(response),
+            Ok(Err(_)) => Err("the connection to the peer broke"),
+            Err(_) => Err("the peer did not answer in time"),
+        }
+    }
+}
+
+impl Drop for OpenAsk {
     fn drop(&mut self) {
         self.peer.lock().asks.remove(&self.id);
     }

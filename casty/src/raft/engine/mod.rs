@@ -1,5 +1,6 @@
 //! The consensus of one group, implemented with the library openraft. Only this folder names the library.
 
+mod chunk_room;
 mod assemblies;
 mod config;
 mod core;
@@ -32,7 +33,6 @@ mod transfers;
 mod trim;
 mod types;
 mod votes;
-mod window;
 mod wire;
 mod witnesses;
 

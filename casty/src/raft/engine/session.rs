@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{Stream, StreamExt};
 use openraft::errors::RPCError;
 use tokio::sync::mpsc;
@@ -16,8 +17,9 @@ use super::peer::{IN_FLIGHT_MAX, Peer, Reply};
 use super::types::{AppendRequest, AppendResult, TypeConfig};
 use super::wire::Frame;
 use crate::base::{GroupId, NodeKey};
+use crate::raft::DataSent;
 
-/// A session with entries has failed if an append has waited this long for a reply.
+/// A session with entries has failed if an append has left, and has waited this long for a reply.
 pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
 
 /// The endpoints of a session.
@@ -53,6 +55,8 @@ pub(super) struct Session<S> {
     patience: Duration,
     /// Wakes the session to check whether the follower still replies.
     stall: Pin<Box<Sleep>>,
+    /// Waits until the link has carried the queued appends. Meanwhile, the session neither sends nor stalls.
+    leaving: Option<BoxFuture<'static, ()>>,
     ended: bool,
 }
 
@@ -62,6 +66,8 @@ impl<S> Session<S> {
         let (id, peer) = (route.mesh.next_id(), route.mesh.peer(route.to));
         let (sender, replies) = mpsc::channel(IN_FLIGHT_MAX);
         peer.lock().sessions.insert(id, sender);
+        // An earlier session may have left appends in the queue.
+        let leaving = if route.heartbeat { None } else { route.mesh.links().data_sent(route.to, route.group) };
         let session = Self {
             id,
             peer,
@@ -75,6 +81,7 @@ impl<S> Session<S> {
             progress: Instant::now(),
             patience,
             stall: Box::pin(sleep(patience)),
+            leaving,
             ended: false,
             route,
         };
@@ -84,14 +91,19 @@ impl<S> Session<S> {
     }
 
     fn send(&mut self, request: AppendRequest) -> Result<(), &'static str> {
-        let (session, number) = (self.id, self.sent);
-        let frame = match self.route.heartbeat {
-            true => Frame::Heartbeat { session, request },
-            false => Frame::Append { session, number, request },
+        let Route { mesh, to, group, heartbeat } = &self.route;
+        let session = self.id;
+        let sent = if *heartbeat {
+            if mesh.send(*to, *group, Frame::Heartbeat { session, request }) { DataSent::Yes } else { DataSent::No }
+        } else {
+            mesh.send_data(*to, *group, Frame::Append { session, number: self.sent, request })
         };
-        if !self.route.mesh.send(self.route.to, self.route.group, frame) {
-            return Err("the peer is not connected, or its lane is full");
+        match sent {
+            DataSent::No => return Err("the peer is not connected, or its lane is full"),
+            DataSent::Yes => {}
+            DataSent::Crowded => self.leaving = mesh.links().data_sent(*to, *group),
         }
+
         if self.sent == self.answered {
             self.progress = Instant::now();
         }
@@ -104,10 +116,23 @@ impl<S> Session<S> {
         Poll::Ready(Some(Err(unreachable(self.route.to, why))))
     }
 
+    /// Returns whether appends of the group wait for the link.
+    fn waits_for_link(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.leaving.take_if(|leaving| leaving.as_mut().poll(cx).is_ready()).is_some() {
+            self.progress = Instant::now();
+        }
+        self.leaving.is_some()
+    }
+
     /// Returns whether the follower has not replied in time.
     fn stalled(&mut self, cx: &mut Context<'_>) -> bool {
         while self.stall.as_mut().poll(cx).is_ready() {
-            let waited = self.progress.elapsed();
+            let Route { mesh, to, group, heartbeat } = &self.route;
+            if !heartbeat && self.leaving.is_none() {
+                // Even a few appends wait long if many groups share a narrow link.
+                self.leaving = mesh.links().data_sent(*to, *group);
+            }
+            let waited = if self.waits_for_link(cx) { Duration::ZERO } else { self.progress.elapsed() };
             if self.sent > self.answered && waited >= self.patience {
                 return true;
             }
@@ -121,7 +146,7 @@ impl<S> Session<S> {
 impl<S: Stream<Item = AppendRequest> + Unpin> Session<S> {
     /// Sends the available appends.
     fn take_input(&mut self, cx: &mut Context<'_>) -> Result<(), &'static str> {
-        while !self.input_ended && self.sent - self.answered < IN_FLIGHT_MAX as u64 {
+        while !self.input_ended && self.sent - self.answered < IN_FLIGHT_MAX as u64 && !self.waits_for_link(cx) {
             match self.input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {
                     // Do not hold back the first append, which opens the session and may be a probe, nor heartbeats,
@@ -142,6 +167,10 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Session<S> {
         }
         if let Some(request) = self.held.take_if(|_| self.input_ended || self.release.as_mut().poll(cx).is_ready()) {
             self.send(request)?;
+        }
+        // The wait may have just begun, or may not have been checked above.
+        if self.leaving.is_some() && !self.waits_for_link(cx) {
+            cx.waker().wake_by_ref();
         }
         Ok(())
     }
@@ -184,7 +213,7 @@ impl<S> Drop for Session<S> {
     fn drop(&mut self) {
         self.peer.lock().sessions.remove(&self.id);
         if self.sent > 0 && !self.route.heartbeat {
-            self.route.mesh.send(self.route.to, self.route.group, Frame::End { session: self.id });
+            self.route.mesh.send_data(self.route.to, self.route.group, Frame::End { session: self.id });
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Sends snapshots from a leader to its followers. A snapshot is sent in chunks, of which a [window](super::window) is
+//! Sends snapshots from a leader to its followers. A snapshot is sent in chunks, of which [several](super::chunk_room) are
 //! under way at a time.
 
 use std::collections::VecDeque;
@@ -8,22 +8,22 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use futures_util::stream::FuturesOrdered;
 use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::mesh::Mesh;
 use super::replica::{Replica, StateSnapshot};
 use super::types::{EngineVote, LogId, SnapshotMeta, TypeConfig};
-use super::window::Window;
+use super::chunk_room::ChunkRoom;
 use super::wire::{Chunk, Part, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, line, spawn_boxed};
 use crate::storage::RowReader;
 
-/// How long the leader waits for the confirmation of a chunk.
+/// How long the leader waits for the confirmation of a chunk that has left.
 const CHUNK_WAIT: Duration = Duration::from_secs(5);
 /// How long the follower may take to install a snapshot after the last chunk.
 pub(super) const INSTALL_WAIT: Duration = Duration::from_secs(60);
@@ -53,7 +53,7 @@ pub(super) struct Transfer {
     id: u64,
     meta: SnapshotMeta,
     source: Mutex<Source>,
-    /// When the follower last confirmed a chunk.
+    /// When the follower last confirmed a chunk, or the transfer last waited for its link.
     progress: Mutex<Instant>,
 }
 
@@ -74,9 +74,7 @@ struct Source {
 /// The answer to a chunk.
 struct Answered {
     number: u64,
-    bytes: usize,
     is_last: bool,
-    took: Duration,
     answer: Result<Response, &'static str>,
 }
 
@@ -189,11 +187,11 @@ impl Source {
         Ok(())
     }
 
-    /// Returns the next part after the `sent` unconfirmed ones and its number, if it is read and the window has room.
-    fn next_part(&self, sent: usize, window: &Window) -> Option<(u64, Part)> {
+    /// Returns the next part after the `sent` unconfirmed ones and its number, if it is read and has room.
+    fn next_part(&self, sent: usize, room: &mut ChunkRoom) -> Option<(u64, Part)> {
         let part = self.parts.get(sent)?;
         let bytes = self.parts.iter().take(sent).map(Part::bytes).sum();
-        window.has_room(sent, bytes).then(|| (self.number + sent as u64, part.clone()))
+        room.reserve_behind(sent, bytes).then(|| (self.number + sent as u64, part.clone()))
     }
 
     fn read_part(&mut self) -> io::Result<Part> {
@@ -276,37 +274,49 @@ impl Mesh {
         transfer: &Arc<Transfer>,
         replica: &Replica,
     ) -> Result<SnapshotResponse<TypeConfig>, TransferError> {
-        let send = async |number, part: Part| {
-            let bytes = part.bytes();
+        let send = |number, part: Part| {
             let is_last = matches!(part, Part::End { .. });
             let chunk = Chunk::new(transfer.id, vote, transfer.meta.clone(), number, part);
-            let began = Instant::now();
+            let ask = self.begin_ask(to, group, Request::Chunk(chunk));
+            // The time begins with the first poll, which follows when the chunk has left.
             let timeout = if is_last { INSTALL_WAIT } else { CHUNK_WAIT };
-            let answer = self.ask(to, group, Request::Chunk(chunk), timeout).await;
-            Answered { number, bytes, is_last, took: began.elapsed(), answer }
+            async move { Answered { number, is_last, answer: async { ask?.response(timeout).await }.await } }
         };
-        let room = self.links().knows_chunk_windows(to).then(|| self.extra_chunks.clone());
-        let mut window = Window::new(room, &self.settings);
+        let shared = self.links().knows_chunk_windows(to).then(|| self.extra_chunks.clone());
+        let mut room = ChunkRoom::new(shared, &self.settings);
         let mut under_way = FuturesOrdered::new();
         let mut damaged = 0;
-        transfer.read_ahead(replica, 1).await?;
+        // A follower that refuses the transfer must not be sent many chunks in each attempt.
+        let mut is_accepted = false;
 
         loop {
-            while let Some((number, part)) = transfer.source.lock().next_part(under_way.len(), &window) {
-                under_way.push_back(send(number, part));
-            }
+            // An earlier attempt may have left a chunk in the queue too.
+            let read = transfer.read_ahead(replica, under_way.len() + 1);
+            let ((), read) = tokio::join!(self.wait_for_link(to, group, transfer), read);
+            read?;
 
-            // An answer frees one place in the window, and may add another. Their parts are read meanwhile.
-            let read = transfer.read_ahead(replica, under_way.len() + 2);
-            let (answered, read) = tokio::join!(under_way.next(), read);
-            let Answered { number, bytes, is_last, took, answer } = answered.ok_or(TransferError::MustRestart)?;
+            let answered = match under_way.next().now_or_never().flatten() {
+                Some(answered) => answered,
+                None => {
+                    let next = transfer.source.lock().next_part(under_way.len(), &mut room);
+                    if let Some((number, part)) = next
+                        && (is_accepted || under_way.is_empty())
+                    {
+                        under_way.push_back(send(number, part));
+                        continue;
+                    }
+                    under_way.next().await.ok_or(TransferError::MustRestart)?
+                }
+            };
+
+            let Answered { number, is_last, answer } = answered;
             match answer.map_err(TransferError::Interrupted)? {
                 Response::Taken if !is_last => {
                     transfer.source.lock().confirm(number);
                     *transfer.progress.lock() = Instant::now();
                     replica.transfers.confirmed.fetch_add(1, Ordering::Relaxed);
-                    window.confirmed(bytes, took);
                     damaged = 0;
+                    is_accepted = true;
                 }
                 Response::Installed(response) => return Ok(response),
                 Response::Damaged if damaged < DAMAGED_MAX => {
@@ -317,7 +327,14 @@ impl Mesh {
                 Response::Damaged => return Err(TransferError::Interrupted("chunks of a snapshot arrive damaged")),
                 _ => return Err(TransferError::MustRestart),
             }
-            read?;
+        }
+    }
+
+    /// Waits until the queued chunks of a transfer have left. That counts as progress, however narrow the link is.
+    async fn wait_for_link(&self, to: NodeKey, group: GroupId, transfer: &Transfer) {
+        let Some(mut sent) = self.links().data_sent(to, group) else { return };
+        while timeout(CHUNK_WAIT, &mut sent).await.is_err() {
+            *transfer.progress.lock() = Instant::now();
         }
     }
 }

@@ -36,6 +36,8 @@ struct Inner {
     chunks: watch::Sender<u32>,
     /// The connection breaks when this chunk is sent over it.
     break_at: Option<u32>,
+    /// This chunk is damaged.
+    damage_at: Option<u32>,
 }
 
 /// Frames of at least this size are snapshot chunks.
@@ -101,6 +103,11 @@ impl Net {
         self.inner.lock().damage.insert((from, to), chunks);
     }
 
+    /// Changes a byte in this snapshot chunk.
+    pub(super) fn damage_at(&self, chunk: u32) {
+        self.inner.lock().damage_at = Some(chunk);
+    }
+
     /// Breaks the connection when this snapshot chunk is sent.
     pub(super) fn break_at(&self, chunk: u32) {
         self.inner.lock().break_at = Some(chunk);
@@ -131,6 +138,9 @@ impl Links for NodeLinks {
                 let (net, me) = (self.net.clone(), self.me);
                 tokio::spawn(async move { net.cut(me, to) });
                 return true;
+            }
+            if inner.damage_at == Some(*inner.chunks.borrow()) {
+                inner.damage.insert(lane_key, 1);
             }
             if let Some(left) = inner.damage.get_mut(&lane_key).filter(|left| **left > 0) {
                 *left -= 1;

@@ -145,14 +145,13 @@ async fn an_interrupted_transfer_is_resumed() {
 
 #[tokio::test(start_paused = true)]
 async fn the_chunks_behind_a_damaged_one_are_sent_again_and_the_earlier_ones_are_not() {
-    // If a thread read ahead, its timing could let all chunks leave before this test gets to damage one.
+    // If a thread read ahead, its timing would decide how many chunks follow the damaged one.
     let cluster = Cluster::start(MEMORY, RaftSettings { snapshot_threads: false, ..compacting() }).await;
     cluster.fill().await;
-    let mut sent = cluster.net.chunks();
+    let sent = cluster.net.chunks();
+    let intact = chunks() / 2;
+    cluster.net.damage_at(intact + 1);
     cluster.rejoin();
-    drop(soon("chunks are sent", sent.wait_for(|sent| *sent >= chunks() / 2)).await.unwrap());
-    let intact = *sent.borrow();
-    cluster.net.damage(key(cluster.leader), key(2), 1);
     cluster.caught_up().await;
 
     let repeated = *sent.borrow() - chunks();

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::Preface;
+use crate::base::Level;
 use crate::net::wire::HandshakeError;
 
 /// The range of protocol versions that a node speaks.
@@ -131,6 +132,11 @@ pub(crate) enum Mismatch {
 }
 
 impl Terms {
+    /// Returns whether both sides confirm marks, and put the pieces of large frames together.
+    pub(crate) fn has_window(self) -> bool {
+        self.features.level().is_some_and(|level| level >= Level::SEND_WINDOWS)
+    }
+
     /// Compares two prefaces. Both sides get the same terms, or both get a mismatch.
     pub(crate) fn agree(ours: &Preface, theirs: &Preface) -> Result<Self, Mismatch> {
         let version = ours.versions.newest.min(theirs.versions.newest);
