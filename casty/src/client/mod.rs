@@ -49,6 +49,9 @@ const USELESS_AFTER: Duration = Duration::from_millis(1_500);
 /// The longest time that a client stays with such a node. The time doubles with each such node in a row.
 const USELESS_AFTER_LONGEST: Duration = Duration::from_secs(24);
 
+/// How often a client checks whether it should leave its node, while a group has no leader.
+const LEADERLESS_PERIOD: Duration = Duration::from_millis(100);
+
 /// A client of a cluster: a program that calls entities, singletons and actors, but is not a node. It stores no replicas, has
 /// no vote, needs no address, and can come and go at any time.
 ///
@@ -58,8 +61,7 @@ const USELESS_AFTER_LONGEST: Duration = Duration::from_secs(24);
 /// [`AskError::Unknown`](crate::AskError::Unknown). Messages are checked at compile time, because the client is built with the
 /// types of the actors.
 ///
-/// A client cannot decode a reply that contains an [`EntityRef`], because it does not know all entity types of the cluster. Its
-/// own messages may contain one.
+/// A client can decode a reference to an entity once it has [found](Self::entities) the entity's type.
 ///
 /// A client is also an [`ActorSystem`] for its own actors. It may send references to them in messages. These references work
 /// while the client runs, on the nodes that it has called.
@@ -154,6 +156,7 @@ impl Client {
         tasks.spawn(inner.router.clone().run().boxed());
         tasks.spawn(keep_introduced(inner.clone(), gateway.clone()).boxed());
         tasks.spawn(leave_useless_nodes(inner.clone(), gateway.clone()).boxed());
+        tasks.spawn(leave_cut_off_nodes(inner.clone(), gateway.clone()).boxed());
         tasks.spawn(catch_up_on_request(inner.clone()).boxed());
         tasks.spawn(inner.clone().keep_sending_counts().boxed());
         tasks.spawn(end_if_refused(inner.clone(), gateway.clone()).boxed());
@@ -353,6 +356,33 @@ async fn leave_useless_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
                 gateway.change_node();
                 patience = (2 * patience).min(USELESS_AFTER_LONGEST);
             }
+        }
+    }
+}
+
+/// Leaves a node that has lost a member, and with it the leader of a group that the client calls.
+async fn leave_cut_off_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
+    let mut leaders = inner.router.watch_leaders();
+    let mut patience = USELESS_AFTER;
+    loop {
+        leaders.mark_unchanged();
+        if inner.router.groups().iter().all(|group| group.leader.is_some()) {
+            patience = USELESS_AFTER;
+            if leaders.changed().await.is_err() {
+                return;
+            }
+            continue;
+        }
+
+        // An ordinary election ends in this time.
+        let waited = inner.router.patience() / 4 * 3;
+        sleep(LEADERLESS_PERIOD).await;
+        let is_cut_off = gateway.misses_a_member() && inner.router.has_missed_leader_for(waited);
+        if is_cut_off && inner.links.is_attached() && inner.recoveries.try_write().is_ok() {
+            gateway.change_node();
+            // If no node knows a leader, moving doesn't help, and it ends the asks to actors.
+            sleep(patience).await;
+            patience = (2 * patience).min(USELESS_AFTER_LONGEST);
         }
     }
 }

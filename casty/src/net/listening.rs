@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::membership::Membership;
 use super::mesh::Mesh;
+use super::names::NameCache;
 use super::transport::{Connector, acceptor_handshake, most_common, receive_body, send_body};
 use super::trust::Trust;
 use super::wire::{ASKING, Access, HandshakeError, Member, Purpose};
@@ -40,7 +41,7 @@ pub(crate) struct Listening {
     listener: Box<dyn Listener>,
     port: u16,
     trust: Trust,
-    net: Arc<dyn Net>,
+    net: Arc<NameCache>,
     discoveries: Vec<Arc<dyn Discovery>>,
 }
 
@@ -54,7 +55,7 @@ impl Listening {
         settings.member(port)?;
         let seeds: Arc<dyn Discovery> = Arc::new(settings.seeds.clone());
         let discoveries = [seeds].into_iter().chain(settings.discovery.clone()).collect();
-        Ok(Self { trust: Trust::new(&settings)?, settings, listener, port, net, discoveries })
+        Ok(Self { trust: Trust::new(&settings)?, settings, listener, port, net: NameCache::new(net), discoveries })
     }
 
     /// Starts to look for the other nodes, with the incarnation that is set now. Returns the result of `assemble`.

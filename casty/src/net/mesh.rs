@@ -17,10 +17,11 @@ use tokio_util::task::TaskTracker;
 use super::gateway::Clients;
 use super::limits::CHECKS_MAX;
 use super::membership::{Input, Observed};
+use super::names::NameCache;
 use super::transport::{Connector, FailureLog, Links, PeerTable, RefusalLog, Seeds, keep};
 use super::trust::Trust;
 use super::wrong_secrets::Recent;
-use super::{Compression, Inbound, Net, PeerEvent, RoundTrips, Settings, Timings};
+use super::{Compression, Inbound, PeerEvent, RoundTrips, Settings, Timings};
 use crate::base::{label, stable_hash_parts};
 use crate::net::wire::{ASKING, Member};
 
@@ -42,6 +43,8 @@ pub(crate) struct Mesh {
     pub(super) refused_by: Mutex<Recent>,
     /// The addresses whose names this node has lately failed to look up.
     pub(super) unresolved: Mutex<Recent>,
+    /// The addresses whose hosts have lately neither accepted nor refused a connection.
+    pub(super) unanswered: Mutex<Recent>,
     /// The latest errors of discoveries.
     pub(super) undiscovered: Mutex<Recent>,
     /// The hosts whose secrets this node has refused.
@@ -49,7 +52,7 @@ pub(crate) struct Mesh {
     pub(crate) timings: Timings,
     pub(crate) trust: Trust,
     pub(crate) compression: Compression,
-    pub(crate) net: Arc<dyn Net>,
+    pub(super) net: Arc<NameCache>,
     pub(crate) inbound: Arc<dyn Inbound>,
     pub(crate) links: Arc<Links>,
     pub(super) round_trips: RoundTrips,
@@ -84,7 +87,7 @@ impl Mesh {
         settings: Settings,
         me: Member,
         trust: Trust,
-        net: Arc<dyn Net>,
+        net: Arc<NameCache>,
         inbound: Arc<dyn Inbound>,
         gossip: mpsc::Sender<Input>,
     ) -> Self {
@@ -97,6 +100,7 @@ impl Mesh {
             other_cluster: Mutex::default(),
             refused_by: Mutex::default(),
             unresolved: Mutex::default(),
+            unanswered: Mutex::default(),
             undiscovered: Mutex::default(),
             refused: Mutex::default(),
             timings: settings.timings,

@@ -23,6 +23,7 @@ mod membership;
 mod memory;
 mod mesh;
 mod meters;
+mod names;
 mod round_trips;
 mod settings;
 mod sockets;

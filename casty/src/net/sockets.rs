@@ -24,6 +24,13 @@ pub trait Net: Send + Sync + 'static {
     fn look_up<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
         std::future::ready(Ok(())).boxed()
     }
+
+    /// Returns the lookup of the name in an address. Its results are addresses that [`connect`](Self::connect) reaches without a
+    /// lookup. Returns `None` if the address has no name, or if `connect` has to get the name itself, which is the default.
+    #[doc(hidden)]
+    fn addresses_of(&self, _addr: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        None
+    }
 }
 
 /// A socket that accepts connections.
@@ -92,10 +99,18 @@ impl Net for TcpNet {
     fn look_up<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
         async move { lookup_host(addr).await.map(drop) }.boxed()
     }
+
+    fn addresses_of(&self, addr: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        if addr.parse::<SocketAddr>().is_ok() {
+            return None;
+        }
+        let addr = addr.to_owned();
+        Some(async move { Ok(lookup_host(addr).await?.map(|found| found.to_string()).collect()) }.boxed())
+    }
 }
 
 /// The delay before the next address of a name is tried too, while the earlier ones have not answered.
-const STAGGER: Duration = Duration::from_millis(250);
+pub(super) const STAGGER: Duration = Duration::from_millis(250);
 
 /// Returns a connection to the first of these addresses that accepts one. They are tried one after the other, but an address that
 /// never answers does not block the next one.

@@ -211,6 +211,13 @@ impl Router {
         self.queue(GroupId::META).map_or(self.settings.patience, |queue| queue.patience)
     }
 
+    /// Returns whether a group has had no leader for this long, and a request has needed one since.
+    pub(crate) fn has_missed_leader_for(&self, time: Duration) -> bool {
+        let mut has_missed = false;
+        self.each(&mut |queue| has_missed |= queue.has_missed_leader_for(time));
+        has_missed
+    }
+
     /// Sets the patience of a client to that of its node. The groups must be known.
     pub(crate) fn set_patience(&self, patience: Duration) {
         self.each(&mut |queue| queue.patience = patience);

@@ -5,6 +5,7 @@ mod error;
 #[cfg(feature = "dns-srv")]
 #[cfg(test)]
 mod name_server;
+mod patient;
 #[cfg(feature = "dns-srv")]
 mod srv;
 
@@ -13,6 +14,7 @@ pub use self::error::SrvError;
 #[cfg(feature = "dns-srv")]
 #[cfg(test)]
 pub(super) use self::name_server::NameServer;
+pub(super) use self::patient::PatientDiscovery;
 #[cfg(feature = "dns-srv")]
 pub use self::srv::SrvDiscovery;
 
@@ -54,7 +56,7 @@ use crate::base::{BoxError, CollectTree};
 /// ```
 pub trait Discovery: fmt::Debug + Send + Sync + 'static {
     /// Returns the addresses at which nodes may be running now, as `host:port`. An answer that takes longer than the
-    /// time limit of a handshake (3 s) counts as an error. At most 256 addresses are used.
+    /// time limit of a handshake (3 s) is logged as an error, and is used when it arrives. At most 256 addresses are used.
     fn addresses(&self) -> BoxFuture<'_, Result<Vec<String>, BoxError>>;
 }
 

@@ -2,6 +2,7 @@
 //! another node.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
@@ -123,6 +124,14 @@ impl ClientConnection {
     /// can be queued, so later changes follow it.
     pub(super) fn send_initial_news(&self, initial_news: impl FnOnce() -> News) {
         self.notify(|| encode(&initial_news()).unwrap_or_default());
+    }
+
+    /// Tells the client how long this node may be silent, if the client can make it answer.
+    pub(super) fn send_link_timeout(&self, timeout: Duration) {
+        if self.level.get().is_some_and(|level| *level >= Level::SEND_WINDOWS) {
+            let millis = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+            self.notify(|| encode(&News::LinkTimeout(millis)).unwrap_or_default());
+        }
     }
 
     /// Returns whether the client reads only level 0.

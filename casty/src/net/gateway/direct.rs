@@ -13,8 +13,11 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::envelope::Envelope;
+use super::news::News;
+use super::pulse::Pulse;
 use super::{outbox, write};
 use crate::base::{NodeKey, StableMap, label, line, spawn_boxed};
+use crate::codec::decode;
 use crate::net::limits::BULK_BYTES_MAX;
 use crate::net::transport::{Connector, DialledConnection, FrameAssembler, Outbox};
 use crate::net::trust::Trust;
@@ -174,12 +177,18 @@ impl DirectConnections {
         let mut writing = AbortOnDropHandle::new(tokio::spawn(async move { write(writer, &outgoing, &timings).await }));
         reader.set_bytes_max(FRAME_BYTES_MAX);
         let mut replied_at = Instant::now();
+        let pulse = Pulse::default();
         let reading = async {
             let mut assembler = FrameAssembler::default();
-            while let Some((kind, body)) = assembler.next(&mut reader, &queue, self.dialler.timings.silence_max).await? {
+            while let Some((kind, body)) = assembler.next(&mut reader, &queue, pulse.idle_silence_max()).await? {
                 match kind {
                     // The node has admitted the connection. Its further news are those of the gateway.
-                    Kind::NEWS => self.open(node, &queue, closed),
+                    Kind::NEWS => {
+                        if let Ok(News::LinkTimeout(millis)) = decode(&body) {
+                            pulse.set_link_timeout(millis);
+                        }
+                        self.open(node, &queue, closed);
+                    }
                     Kind::RELAY => {
                         replied_at = Instant::now();
                         if let Some(Envelope { kind: Kind::REPLY, body, .. }) = Envelope::read(body) {
@@ -195,6 +204,7 @@ impl DirectConnections {
         };
         tokio::select! {
             read = reading => read.map_or_else(|error| error.to_string(), str::to_owned),
+            silent = pulse.stops(&queue) => silent.to_string(),
             error = &mut writing => error.map_or_else(|panic| panic.to_string(), |error| error.to_string()),
         }
     }

@@ -11,10 +11,12 @@
 //!
 //! Requests to entities can also take [direct] connections to their leaders.
 
+mod addresses;
 mod clients;
 mod direct;
 mod envelope;
 mod news;
+mod pulse;
 mod redial;
 mod serve;
 mod uplink;
@@ -43,7 +45,7 @@ use crate::net::wire::{FRAME_BYTES_MAX, Kind};
 /// thousands of clients, some of them far away.
 const PING_EVERY: Duration = Duration::from_secs(1);
 
-/// The connection of a client is closed if no byte arrives on it for this long.
+/// The connection of a client is closed if no byte arrives on it for this long, or for a longer `link_timeout`.
 const SILENCE_MAX: Duration = Duration::from_secs(4);
 
 /// Creates the queue of outgoing frames for one side of a client's connection. It holds at most `all` bytes.
@@ -69,7 +71,7 @@ async fn write(mut writer: Writer, outbox: &Outbox, timings: &Timings) -> io::Er
 
 /// Returns the time limits for the connections of clients.
 fn timings(of_links: &Timings) -> Timings {
-    Timings { ping_every: PING_EVERY, silence_max: SILENCE_MAX, ..of_links.clone() }
+    Timings { ping_every: PING_EVERY, silence_max: SILENCE_MAX.max(of_links.silence_max), ..of_links.clone() }
 }
 
 /// Returns whether frames of this kind may pass between clients and nodes. Frames of consensus, membership and other

@@ -19,6 +19,8 @@ pub(crate) enum News {
     Linked(NodeKey),
     /// The link to this node broke. Frames in transit may be lost.
     Unlinked(NodeKey),
+    /// After this many milliseconds of silence, the other nodes close their links to this one. Level 5.
+    LinkTimeout(u64),
 }
 
 /// A notification between nodes: the connection of a client with this number has ended.

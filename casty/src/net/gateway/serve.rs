@@ -85,6 +85,7 @@ fn arrive(mesh: &Arc<Mesh>, key: NodeKey, connection: &Arc<ClientConnection>) ->
         let Some(events) = client.lock_events() else { continue };
         let Arrival::New { moved } = events.connected(connection) else { return None };
         connection.send_initial_news(|| initial_news(mesh));
+        connection.send_link_timeout(mesh.timings.silence_max);
         link_up(mesh, key, moved);
         drop(events);
         return Some(client);

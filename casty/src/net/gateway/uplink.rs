@@ -9,20 +9,23 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::{Mutex, MutexGuard};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::seq::SliceRandom;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::addresses::{Candidate, KnownAddresses};
 use super::direct::{Dialler, DirectConnections};
 use super::envelope::Envelope;
 use super::news::News;
+use super::pulse::Pulse;
 use super::redial::Redial;
 use super::{outbox, timings, write};
-use crate::base::{BoxError, CollectTree, NodeKey, SharedSort, StableMap, label, line, spawn_boxed};
+use crate::base::{NodeKey, SharedSort, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
+use crate::net::discovery::PatientDiscovery;
 use crate::net::limits::{BULK_BYTES_MAX, DISCOVERED_MAX};
+use crate::net::names::NameCache;
 use crate::net::transport::{DialledConnection, FailureLog, FrameAssembler, Outbox};
 use crate::net::trust::Trust;
 use crate::net::wire::{FRAME_BYTES_MAX, FrameError, Kind, Member, Purpose, Role};
@@ -36,6 +39,9 @@ const REFUSED_AFTER: Duration = Duration::from_secs(10);
 
 /// The delay before the next address is tried in parallel, while earlier attempts are still running.
 const STAGGER: Duration = Duration::from_millis(250);
+
+/// How long a client that reconnects waits for its discoveries. Later answers serve its next attempt.
+const DISCOVERY_WAIT: Duration = Duration::from_millis(20);
 
 /// How long a client that shuts down waits until its queued frames are written.
 const FLUSH_MAX: Duration = Duration::from_secs(1);
@@ -68,8 +74,11 @@ struct Shared {
     through: watch::Sender<Option<Member>>,
     /// Ends the current connection.
     current: Mutex<CancellationToken>,
-    /// The address of the last connection. It is tried last.
-    last_addr: Mutex<Option<String>>,
+    addresses: Mutex<KnownAddresses>,
+    /// Notified when the discoveries should be asked again.
+    wants_discovery: Notify,
+    /// Changes when all discoveries have answered or failed.
+    discovered: watch::Sender<()>,
     sealed: CancellationToken,
     stop: CancellationToken,
     done: CancellationToken,
@@ -99,6 +108,7 @@ impl GatewayLink {
         let seeds: Arc<dyn Discovery> = Arc::new(settings.seeds.clone());
         let (through, seen) = watch::channel(None);
         let cluster_name = settings.cluster_name.clone();
+        let net = NameCache::new(net);
         let dialler = Arc::new(Dialler { cluster_name, trust, net, inbound, timings: timings(&settings.timings) });
         let shared = Arc::new(Shared {
             me: me.clone(),
@@ -114,7 +124,9 @@ impl GatewayLink {
             refused: watch::Sender::new(None),
             through,
             current: Mutex::default(),
-            last_addr: Mutex::default(),
+            addresses: Mutex::default(),
+            wants_discovery: Notify::new(),
+            discovered: watch::Sender::new(()),
             sealed: CancellationToken::new(),
             stop: CancellationToken::new(),
             done: CancellationToken::new(),
@@ -125,6 +137,7 @@ impl GatewayLink {
             let _done = shared.done.clone().drop_guard();
             tokio::select! {
                 () = shared.keep() => {}
+                () = shared.keep_discovering() => {}
                 () = shared.stop.cancelled() => {}
             }
             shared.disconnected(None);
@@ -174,6 +187,12 @@ impl GatewayLink {
     /// Returns whether frames can be exchanged with the node. If that changes, a [`PeerEvent::LinkDown`] follows.
     pub(crate) fn is_linked(&self, node: NodeKey) -> bool {
         self.shared.state().linked.contains(&node)
+    }
+
+    /// Returns whether the client's node has no link to one of the members.
+    pub(crate) fn misses_a_member(&self) -> bool {
+        let state = self.shared.state();
+        state.members.keys().any(|member| !state.linked.contains(member))
     }
 
     /// Queues a frame for a node, like [`Cluster::send`](crate::net::Cluster::send).
@@ -253,10 +272,14 @@ impl Shared {
         let (mut nonce, mut was_unreachable) = (0, false);
         while !self.sealed.is_cancelled() {
             let begun = Instant::now();
-            let mut addresses = self.addresses().await;
-            addresses.shuffle(&mut rng);
-            let last_addr = self.last_addr.lock().clone();
-            addresses.shared_sort_by_key(|addr| last_addr.as_ref() == Some(addr));
+            let mut discovered = self.discovered.subscribe();
+            self.wants_discovery.notify_one();
+            // Once the client knows the members, it dials them without waiting for a slow name server.
+            let patience = if self.state().members.is_empty() { Duration::MAX } else { DISCOVERY_WAIT };
+            let _ = timeout(patience, discovered.changed()).await;
+
+            let members: Vec<_> = self.state().members.values().map(|member| member.addr.clone()).collect();
+            let addresses = self.addresses.lock().candidates(members.into_iter(), &mut rng);
             if let Some(dialled) = self.connect_first(addresses, &mut nonce).await {
                 let started = Instant::now();
                 let (why, lost) = self.exchange(dialled).await;
@@ -286,28 +309,30 @@ impl Shared {
         }
     }
 
-    /// Returns the addresses where nodes may be: those from the configuration and those of known members.
-    async fn addresses(&self) -> Vec<String> {
-        let mut addresses: BTreeSet<_> = self.state().members.values().map(|member| member.addr.clone()).collect_tree();
-        for discovery in &self.discoveries {
-            match self.discover(&**discovery).await {
-                Ok(found) => addresses.extend(found.into_iter().take(DISCOVERED_MAX)),
-                Err(error) => {
-                    self.failed(format!("cannot discover the addresses of the cluster: {error}"));
-                    self.failures.log("discovery", "cannot discover the addresses of the cluster", &error);
+    /// Asks the discoveries whenever the client looks for a node.
+    async fn keep_discovering(&self) {
+        let mut discoveries: Vec<_> = self.discoveries.iter().cloned().map(PatientDiscovery::new).collect();
+        loop {
+            self.wants_discovery.notified().await;
+            for (number, discovery) in discoveries.iter_mut().enumerate() {
+                match discovery.addresses(self.dialler.timings.handshake_max).await {
+                    Ok(mut found) => {
+                        found.truncate(DISCOVERED_MAX);
+                        self.addresses.lock().set_discovered(number, found);
+                    }
+                    Err(error) => {
+                        self.failed(format!("cannot discover the addresses of the cluster: {error}"));
+                        self.failures.log("discovery", "cannot discover the addresses of the cluster", &error);
+                    }
                 }
             }
+            self.discovered.send_replace(());
         }
-        addresses.into_iter().collect()
-    }
-
-    async fn discover(&self, discovery: &dyn Discovery) -> Result<Vec<String>, BoxError> {
-        timeout(self.dialler.timings.handshake_max, discovery.addresses()).await?
     }
 
     /// Returns a connection to the first node of these addresses that accepts this client. The addresses are tried one
     /// after the other, but a slow one does not block the next, because a machine that is down may never answer.
-    async fn connect_first(&self, addresses: Vec<String>, nonce: &mut u64) -> Option<DialledConnection> {
+    async fn connect_first(&self, addresses: Vec<Candidate>, nonce: &mut u64) -> Option<DialledConnection> {
         let mut untried = addresses.into_iter();
         let mut attempts = FuturesUnordered::new();
         loop {
@@ -328,13 +353,15 @@ impl Shared {
         }
     }
 
-    async fn connect(&self, addr: String, nonce: u64) -> Option<DialledConnection> {
+    async fn connect(&self, Candidate { addr, is_former }: Candidate, nonce: u64) -> Option<DialledConnection> {
         match self.dialler.connector(&self.me).connect(&addr, Purpose::Client { nonce }).await {
             Ok(dialled) => {
                 self.failures.forget(&addr);
                 *self.refused_since.lock() = None;
                 Some(dialled)
             }
+            // The node was reported as down, so this is no news, and must not hide why the others refuse.
+            Err(_) if is_former => None,
             Err(error) => {
                 let mut refused_since = self.refused_since.lock();
                 // A node that does not answer may accept the client when it is back.
@@ -356,7 +383,7 @@ impl Shared {
             outbox.open_window();
         }
         *self.current.lock() = over.clone();
-        *self.last_addr.lock() = Some(member.addr.clone());
+        self.addresses.lock().add_last(&member.addr);
         self.state().outbox = Some(outbox.clone());
         if self.sealed.is_cancelled() {
             outbox.seal();
@@ -365,13 +392,14 @@ impl Shared {
         let writing = async move { write(writer, &outgoing, &write_timings).await };
         let mut writing = AbortOnDropHandle::new(tokio::spawn(writing));
         reader.set_bytes_max(FRAME_BYTES_MAX);
+        let pulse = Pulse::default();
         let reading = async {
             let mut assembler = FrameAssembler::default();
-            while let Some((kind, body)) = assembler.next(&mut reader, &outbox, self.dialler.timings.silence_max).await? {
+            while let Some((kind, body)) = assembler.next(&mut reader, &outbox, pulse.idle_silence_max()).await? {
                 match kind {
                     Kind::PING => {}
                     Kind::NEWS => match decode(&body) {
-                        Ok(news) => self.apply_news(news, &member),
+                        Ok(news) => self.apply_news(news, &member, &pulse),
                         Err(error) => {
                             tracing::warn!(
                                 target: "casty::net::gateway::uplink",
@@ -403,6 +431,7 @@ impl Shared {
                 let why = read.err().map_or_else(|| "the node closed it".to_owned(), |error| error.to_string());
                 (why, Some(member.key))
             }
+            silent = pulse.stops(&outbox) => (silent.to_string(), Some(member.key)),
             error = &mut writing => {
                 (error.map_or_else(|panic| panic.to_string(), |error| error.to_string()), Some(member.key))
             }
@@ -413,7 +442,7 @@ impl Shared {
     }
 
     /// Handles a notification from the client's node.
-    fn apply_news(&self, news: News, through: &Member) {
+    fn apply_news(&self, news: News, through: &Member, pulse: &Pulse) {
         match news {
             News::All { members, linked } => {
                 let here: BTreeSet<_> = members.iter().map(|member| member.key).collect();
@@ -433,6 +462,7 @@ impl Shared {
             News::Down(key) => self.down(key),
             News::Linked(key) => self.linked(key),
             News::Unlinked(key) => self.unlinked(key),
+            News::LinkTimeout(millis) => pulse.set_link_timeout(millis),
         }
     }
 
@@ -446,6 +476,7 @@ impl Shared {
         self.direct.close(key);
         let member = self.state().members.remove(&key);
         if let Some(member) = member {
+            self.addresses.lock().add_former(&member.addr);
             self.dialler.inbound.event(PeerEvent::MemberDown(member));
         }
     }

@@ -29,7 +29,10 @@ impl FrameAssembler {
         silence_max: Duration,
     ) -> Result<Option<(Kind, Bytes)>, FrameError> {
         while let Some(frame) = reader.next(silence_max).await? {
-            outbox.note_arrival();
+            // Pings also come from a peer that receives nothing.
+            if frame.0 != Kind::PING {
+                outbox.note_arrival();
+            }
             if let Some(frame) = self.accept(frame, outbox)? {
                 return Ok(Some(frame));
             }
@@ -188,7 +191,9 @@ mod tests {
         };
         let add = |piece| FrameAssembler::default().add_piece(piece);
         assert_eq!(add(piece(1, 3, b"\x10ab")).unwrap(), Some((Kind::RAFT, "ab".into())));
-        for wrong in [piece(1, 3, b"\x10abc"), piece(1, 0, b""), piece(u32::MAX, 3, b""), Bytes::from_static(b"\0\0\0\0\0")] {
+        for wrong in
+            [piece(1, 3, b"\x10abc"), piece(1, 0, b""), piece(u32::MAX, 3, b""), Bytes::from_static(b"\0\0\0\0\0")]
+        {
             assert!(matches!(add(wrong), Err(FrameError::BadPiece)));
         }
         assert!(matches!(add(piece(1, 2 * FRAME_BYTES_MAX, b"")), Err(FrameError::TooLong { .. })));

@@ -75,7 +75,7 @@ impl Connector<'_> {
     ) -> Result<DialledConnection, HandshakeError> {
         let Self { me, cluster_name, cluster_id, trust, net, handshake_max: max } = *self;
         let hello = Hello { cluster_name: cluster_name.to_owned(), member: me.clone(), purpose };
-        let stream = within(max, net.connect(addr)).await?;
+        let stream = timeout(max, net.connect(addr)).await.map_err(|_| HandshakeError::NoAnswer { after: max })??;
         let handshake =
             async { dialler_handshake(trust.dialled(stream, addr).await?, trust, &hello, cluster_id).await };
         within(max, handshake).await.map_err(trust::tls_cause).inspect_err(|error| {
@@ -88,7 +88,7 @@ impl Connector<'_> {
 
 /// Handles a failed attempt to reach an address. If nobody has answered, it first finds out whether this node can look up the name.
 pub(super) async fn handle_dial_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
-    if error.is_broken() || matches!(error, HandshakeError::TimedOut { .. }) {
+    if error.is_broken() || matches!(error, HandshakeError::NoAnswer { .. }) {
         // The error of the connection cannot tell a silent name server from a silent peer.
         let looked_up = timeout(mesh.timings.handshake_max, mesh.net.look_up(addr)).await;
         if let Err(error) = looked_up.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -98,6 +98,10 @@ pub(super) async fn handle_dial_error(mesh: &Arc<Mesh>, addr: &str, error: &Hand
         }
     }
     mesh.unresolved.lock().remove(addr);
+    match error {
+        HandshakeError::NoAnswer { .. } => mesh.unanswered.lock().add(addr),
+        _ => mesh.unanswered.lock().remove(addr),
+    }
     handle_link_error(mesh, addr, error);
 }
 

@@ -16,6 +16,7 @@ use super::keep::handle_dial_error;
 use super::peers::INTRODUCED_FOR;
 use crate::base::{BoxError, CollectTree, SmallMap, label};
 use crate::net::Discovery;
+use crate::net::discovery::PatientDiscovery;
 use crate::net::limits::DISCOVERED_MAX;
 use crate::net::mesh::Mesh;
 use crate::net::wire::{HandshakeError, Member, Purpose};
@@ -82,8 +83,9 @@ pub(crate) async fn discover(mesh: Arc<Mesh>, discovery: Arc<dyn Discovery>) {
     let mut rng = mesh.rng(b"discovery");
     let mut backoff = mesh.timings.backoff();
     let mut followed = SmallMap::new();
+    let mut discovery = PatientDiscovery::new(discovery);
     while !mesh.leaving.is_cancelled() {
-        match find(&mesh, &*discovery).await {
+        match find(&mesh, &mut discovery).await {
             Ok(found) => {
                 follow(&mesh, &mut followed, found);
                 if mesh.links.any() {
@@ -103,10 +105,8 @@ pub(crate) async fn discover(mesh: Arc<Mesh>, discovery: Arc<dyn Discovery>) {
     }
 }
 
-async fn find(mesh: &Mesh, discovery: &dyn Discovery) -> Result<BTreeSet<String>, BoxError> {
-    let max = mesh.timings.handshake_max;
-    let found = timeout(max, discovery.addresses()).await;
-    let found = found.map_err(|_| format!("{discovery:?} did not answer within {max:?}"))??;
+async fn find(mesh: &Mesh, discovery: &mut PatientDiscovery) -> Result<BTreeSet<String>, BoxError> {
+    let found = discovery.addresses(mesh.timings.handshake_max).await?;
     if found.len() > DISCOVERED_MAX {
         let why = format!("found {} addresses, and the node uses only the first {DISCOVERED_MAX}", found.len());
         mesh.failures.log("seeds", "ignoring some of the seeds or discovered addresses", &why);

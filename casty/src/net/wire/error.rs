@@ -51,6 +51,14 @@ pub(crate) enum HandshakeError {
     /// The connection broke, or its bytes are not valid frames.
     #[error(transparent)]
     Frame(#[from] FrameError),
+    /// Nobody has accepted or refused the connection.
+    #[error(
+        "its host has not answered within {after:?}; check that the machine runs, and the network and the firewalls"
+    )]
+    NoAnswer {
+        /// The time limit.
+        after: Duration,
+    },
     /// The handshake took too long.
     #[error("the handshake did not finish within {after:?}; check that the address is that of a casty node")]
     TimedOut {
@@ -254,7 +262,7 @@ impl HandshakeError {
     pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Frame(_) | Self::Closed => "broken",
-            Self::TimedOut { .. } | Self::Evicted => "silent",
+            Self::NoAnswer { .. } | Self::TimedOut { .. } | Self::Evicted => "silent",
             Self::NotCasty | Self::Malformed(_) => "not_casty",
             Self::Version { .. } => "version",
             Self::Codec { .. } => "codec",

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::assemblies::Assemblies;
+use super::chunk_room::ExtraChunks;
 use super::core::Core;
 use super::forgotten::Forgotten;
 use super::history::History;
@@ -18,7 +19,6 @@ use super::log::Unflushed;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
-use super::chunk_room::ExtraChunks;
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
 use crate::raft::{DataSent, Links, RaftSettings, Retention};
@@ -223,7 +223,8 @@ impl Mesh {
 
         let is_data = matches!(request, Request::Chunk(_));
         let frame = Frame::Ask { id: ask.id, request };
-        let is_sent = if is_data { self.send_data(to, group, frame) != DataSent::No } else { self.send(to, group, frame) };
+        let is_sent =
+            if is_data { self.send_data(to, group, frame) != DataSent::No } else { self.send(to, group, frame) };
         if is_sent { Ok(ask) } else { Err("the peer is not connected, or its lane is full") }
     }
 

@@ -1,7 +1,7 @@
 //! The consensus of one group, implemented with the library openraft. Only this folder names the library.
 
-mod chunk_room;
 mod assemblies;
+mod chunk_room;
 mod config;
 mod core;
 mod distance;

@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt};
 use futures_util::stream::FuturesOrdered;
+use futures_util::{FutureExt, StreamExt};
 use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::chunk_room::ChunkRoom;
 use super::mesh::Mesh;
 use super::replica::{Replica, StateSnapshot};
 use super::types::{EngineVote, LogId, SnapshotMeta, TypeConfig};
-use super::chunk_room::ChunkRoom;
 use super::wire::{Chunk, Part, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, line, spawn_boxed};
 use crate::storage::RowReader;

@@ -46,6 +46,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         News::Down(key),
         News::Linked(key),
         News::Unlinked(key),
+        News::LinkTimeout(1_500),
     ];
     let questions = [
         ClientMessage::Hello { origin: NodeKey(9) },

@@ -2,8 +2,9 @@
 
 use std::future::IntoFuture;
 use std::sync::Arc;
+use std::time::Duration;
 
-use casty::cluster::Client;
+use casty::cluster::{Client, GroupId};
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 use tokio::sync::Notify;
@@ -159,4 +160,71 @@ async fn a_client_waits_for_an_election_as_long_as_its_gateway() {
         () = calls => {}
         ended = room.ponder() => unreachable!("the client has left its gateway: {ended:?}"),
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_with_one_seed_finds_the_nodes_that_its_seed_has_lost() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    cluster.entities::<Counter>("counter").await;
+    let client = Client::connect(settings_for(&cluster, [cluster.node(0).address()])).await.unwrap();
+    let counter = client.entities::<Counter>("counter").await.unwrap().entity("c");
+    assert_eq!(counter.next().await, Ok(1));
+
+    // The client can leave only after its node has reported the others as down.
+    let others = [1, 2].map(|number| cluster.node(number).address());
+    for address in &others {
+        cluster.network.cut(CLIENT, address);
+    }
+    cluster.tear_off(0);
+    eventually(DEADLINE, "the seed is alone", || client.members().len() == 1).await;
+
+    cluster.network.heal();
+    cluster.tear_off(0);
+    let served_by_another = || gateway(&cluster, &client).is_some_and(|now| now != 0);
+    eventually(DEADLINE, "a node with a majority serves the client", served_by_another).await;
+    assert_eq!(counter.next().await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_leaves_a_node_that_cannot_reach_the_leader_of_its_entity() {
+    let cluster = Cluster::start_paused(5, |config| config).await;
+    let on_nodes = cluster.entities::<Counter>("counter").await;
+    cluster.quiet().await;
+
+    // The client's node keeps the leader of the meta group, and cannot depose that of the entity.
+    let meta_leader = cluster.leader_of(GroupId::META, 0).await;
+    let leader = cluster.other_than(&[meta_leader]);
+    let first = cluster.other_than(&[leader, meta_leader]);
+    let id = cluster.ids_led_by(leader, &on_nodes[0], "c").next().unwrap();
+    let group = on_nodes[0].group_of(&id);
+    let client = Client::connect(settings_for(&cluster, [cluster.node(first).address()])).await.unwrap();
+    let counter = client.entities::<Counter>("counter").await.unwrap().entity(id);
+    assert_eq!(counter.last().await, Ok(0));
+
+    for (from, to) in [(first, leader), (leader, first)] {
+        cluster.network.cut(from, &cluster.node(to).address());
+    }
+    eventually(DEADLINE, "the node has lost the leader", || cluster.leader_now(group, first).is_none()).await;
+    let mut retries = tokio::time::interval(Duration::from_millis(100));
+    let served = async {
+        while counter.last().await.is_err() {
+            retries.tick().await;
+        }
+    };
+    timeout(Duration::from_secs(5), served).await.unwrap();
+    assert_ne!(gateway(&cluster, &client), Some(first));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_calling_client_notices_a_silent_host_as_quickly_as_the_nodes() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    cluster.entities::<Counter>("counter").await;
+    let client = client(&cluster).await;
+    let counter = client.entities::<Counter>("counter").await.unwrap().entity("c");
+    assert_eq!(counter.next().await, Ok(1));
+
+    let first = gateway(&cluster, &client).unwrap();
+    cluster.isolate(first);
+    cluster.network.cut(CLIENT, &cluster.node(first).address());
+    assert_eq!(timeout(Duration::from_millis(2_500), counter.next()).await, Ok(Ok(2)));
 }

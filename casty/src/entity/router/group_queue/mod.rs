@@ -43,6 +43,8 @@ pub(in crate::entity) struct GroupQueue {
     /// are ignored.
     newest: (u64, u64, bool),
     leaderless_since: Option<Instant>,
+    /// Whether a request has come too late to wait for a leader since then.
+    has_refused: bool,
     /// How often this node has lost the leader. The same one returns after a broken link.
     pub(super) losses: u64,
     sessions: StableMap<SessionId, Session>,
@@ -81,6 +83,7 @@ impl GroupQueue {
             leader: None,
             newest: (0, 0, false),
             leaderless_since: Some(now),
+            has_refused: false,
             losses: 0,
             sessions: StableMap::default(),
             first_sequence: 0,
@@ -117,6 +120,7 @@ impl GroupQueue {
             leader,
             newest,
             leaderless_since,
+            has_refused: false,
             sessions,
             earlier: self.earlier.clone(),
             window: self.window.sibling(),
@@ -163,11 +167,17 @@ impl GroupQueue {
         self.window.is_busy() || !self.arrivals.is_empty()
     }
 
+    /// Returns whether the group has had no leader for this long, and a request has needed one since.
+    pub(super) fn has_missed_leader_for(&self, time: Duration) -> bool {
+        self.leaderless_since.is_some_and(|since| since.elapsed() >= time) && (self.has_refused || self.is_busy())
+    }
+
     /// Accepts a request. If the window is full, the request waits if it has a waker.
     pub(super) fn submit(&mut self, request: NewRequest, waker: Option<&Waker>, sender: &FrameSender) -> Submit {
         // The request has not waited, so this is when its caller began to wait.
         let now = request.deadline - request.timeout;
         if let Some(reason) = self.leader_timeout(now) {
+            self.has_refused = true;
             sender.transport.reconnect();
             // The sender of a message without a reply would not learn of a later failure.
             if request.reply.is_none() || !self.awaits_leader(sender) {
@@ -338,6 +348,7 @@ impl GroupQueue {
         }
         self.leader = Some(leading);
         self.leaderless_since = None;
+        self.has_refused = false;
         self.must_report = self.first_sequence > 0;
         let way = sender.way_to(leading.leader.node);
         let ids: Vec<_> = self.sessions.keys().copied().collect();

@@ -94,6 +94,8 @@ struct Queue {
     spare: Vec<Vec<u8>>,
     /// The bytes in all queues but those of groups, which wait by themselves.
     bytes: usize,
+    /// The number of frames that were queued.
+    pushed: u64,
     /// The size of the frames that leave in pieces.
     split_bytes: usize,
     /// `None` if the peer echoes no marks.
@@ -217,6 +219,7 @@ impl Outbox {
             return Err(SendFailure::NotConnected);
         }
 
+        queue.pushed += 1;
         let waiting = queue.push(id, frame);
         if queue.has_window_room() {
             wake_writer(queue);
@@ -304,6 +307,11 @@ impl Outbox {
 
     pub(in crate::net) fn arrivals(&self) -> u64 {
         self.arrivals.load(Ordering::Relaxed)
+    }
+
+    /// Returns the number of frames that were queued.
+    pub(in crate::net) fn pushed(&self) -> u64 {
+        self.lock().pushed
     }
 
     /// Returns whether frames wait for a peer that has not read the earlier ones in time.

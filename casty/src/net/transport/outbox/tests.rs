@@ -29,10 +29,7 @@ fn frames_are_taken_whole_and_in_batches() {
         push(&outbox, 100 << 10).unwrap();
     }
     let frame = (100 << 10) + 5;
-    assert_eq!(
-        [(); 5].map(|()| next(&outbox)),
-        [Some(3 * frame), Some(3 * frame), Some(3 * frame), Some(frame), None]
-    );
+    assert_eq!([(); 5].map(|()| next(&outbox)), [Some(3 * frame), Some(3 * frame), Some(3 * frame), Some(frame), None]);
 }
 
 #[test]

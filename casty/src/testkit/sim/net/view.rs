@@ -85,4 +85,10 @@ impl Net for HostNet {
         }
         .boxed()
     }
+
+    fn addresses_of(&self, addr: &str) -> Option<BoxFuture<'static, io::Result<Vec<String>>>> {
+        let net = self.clone();
+        let resolved = format!("{RESOLVED}{addr}");
+        Some(async move { net.wait_for_lookup().await.map(|()| vec![resolved]) }.boxed())
+    }
 }

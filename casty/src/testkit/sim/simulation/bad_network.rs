@@ -15,9 +15,8 @@ use crate::testkit::workload::{large_values, steady_calls};
 /// The size of a large write.
 const LARGE_BYTES: usize = 1_000_000;
 
-/// The number of writes that a node misses, and the size of each.
+/// The number of large writes that a node misses.
 const BACKLOG_WRITES: usize = 40;
-const BACKLOG_WRITE_BYTES: usize = 200_000;
 
 /// A copy may take this many times what its link needs, and have this many times its bytes.
 const TIME_FACTOR: f64 = 1.5;
@@ -83,7 +82,7 @@ impl Simulation {
         self.begin_fault(Fault::Cut { kind: FaultKind::Halves, links }, Duration::MAX);
 
         self.run_for(RECONNECT_MAX)?;
-        let backlog = |client| large_values::write(client, BACKLOG_WRITES, BACKLOG_WRITE_BYTES);
+        let backlog = |client| large_values::write(client, BACKLOG_WRITES, LARGE_BYTES);
         self.check_on(writer..writer + 1, &Check::new(SERVES, backlog))?;
         self.run_for(SETTLING_TIME)?;
 
@@ -94,7 +93,7 @@ impl Simulation {
         let is_back = |me: &Self| me.all_ready() && me.are_all_linked();
         self.run_until(HEALING_MAX, "a node returns after a cut", is_back)?;
 
-        let bytes = BACKLOG_WRITES * BACKLOG_WRITE_BYTES;
+        let bytes = BACKLOG_WRITES * LARGE_BYTES;
         self.wait_for_replicas(self.clock.now() + LOAD_TIME, bytes, megabits)?;
         let counts = self.network.take_counts().into_iter();
         check_sent(counts.filter(|((_, to), _)| *to == node).map(|(_, sent)| sent).sum(), bytes)?;
@@ -156,9 +155,9 @@ impl Simulation {
             let replicas = cluster.replicas();
             replicas.iter().all(|a| replicas.iter().all(|b| a.group != b.group || a.status.applied == b.status.applied))
         };
-        self.run_until(CHECKS_MAX, CATCHES_UP, have_caught_up)?;
-
         let needed = Duration::from_secs_f64(bytes as f64 / (megabits * MEGABIT) as f64);
+        self.run_until(needed + CHECKS_MAX, CATCHES_UP, have_caught_up)?;
+
         let took = self.clock.now().saturating_sub(began);
         self.note(format!("the replicas have caught up in {took:?}, and the link needs {needed:?}"));
         if took > needed.mul_f64(TIME_FACTOR) {
