@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::actor::scope::Held;
 use crate::actor::{DeadReason, Env};
-use crate::base::EntityId;
+use crate::base::{EntityId, label, line};
 
 /// Returns sends of this entity that record a dead letter if they never leave.
 pub(super) fn watched(sends: Vec<Held>, env: &Arc<Env>, id: &EntityId) -> Vec<Held> {
@@ -16,6 +16,17 @@ pub(super) fn watched(sends: Vec<Held>, env: &Arc<Env>, id: &EntityId) -> Vec<He
         })
     };
     sends.into_iter().map(watch).collect()
+}
+
+/// Logs that an `on_stop` was not committed.
+pub(super) fn warn_of_loss(actor: &str, id: &EntityId, why: &impl std::fmt::Display) {
+    tracing::warn!(
+        target: "casty::cell::task",
+        actor = %label(&actor),
+        entity = %label(&id),
+        why = %line(why),
+        "the changes and sends of on_stop may be lost"
+    );
 }
 
 /// Records a dead letter when it is dropped before its message leaves.

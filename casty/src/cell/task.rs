@@ -18,6 +18,7 @@ use super::access::{check_read, check_transient};
 use super::deep::WithStack;
 use super::inbox::Shared;
 use super::instance::{AnyInstance, Guarded, Next};
+use super::last_sends::warn_of_loss;
 use super::may_block::CellFuture;
 use super::recorder::{Committed, Recorder, Records, Stores, Unrecorded, caught, panicked};
 use super::scope::CellScope;
@@ -32,7 +33,9 @@ use crate::base::{
     BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, Work, deadline, label, line, may_log,
 };
 use crate::codec::encode;
-use crate::ledger::{Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, Operation, Owner, Payload, Refusal};
+use crate::ledger::{
+    Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, NoTable, Operation, Owner, Payload, Refusal,
+};
 use crate::ledger::{Amended, Amendment, Replaced, Replacement, Stamp, Unreplaced, Verdict};
 use crate::state::Layout;
 
@@ -522,6 +525,9 @@ impl CellTask {
     }
 
     fn note_panic(&mut self, failure: &Failure) {
+        if self.has_lost_group() {
+            return;
+        }
         tracing::error!(
             target: "casty::cell::task",
             actor = %label(&self.instance.name()),
@@ -531,6 +537,11 @@ impl CellTask {
         );
         self.host.panicked(self.id());
         let _ = catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
+    }
+
+    /// Returns whether this node no longer leads the entity. Its maps then cannot be read, and the next leader gets its requests.
+    fn has_lost_group(&self) -> bool {
+        matches!(self.host.rows(), Err(NoTable::NotLeading))
     }
 
     /// Makes a request the next one again, because the first step of its run has failed. It will only store the run.
@@ -865,13 +876,15 @@ impl CellTask {
 
     /// Ends the cell after an error. Refuses all requests that still wait.
     fn end_after(&mut self, error: &BoxError) {
-        tracing::error!(
-            target: "casty::cell::task",
-            actor = %label(&self.instance.name()),
-            entity = %label(self.id()),
-            error = %line(&error),
-            "stopped an entity, because it failed"
-        );
+        if !self.has_lost_group() {
+            tracing::error!(
+                target: "casty::cell::task",
+                actor = %label(&self.instance.name()),
+                entity = %label(self.id()),
+                error = %line(&error),
+                "stopped an entity, because it failed"
+            );
+        }
         let why = Refusal::EntityFailed(format!("`{}`: {}", label(self.id()), line(error)));
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
@@ -963,16 +976,6 @@ impl CellTask {
 
 fn start_failed(why: impl std::fmt::Display) -> BoxError {
     format!("on_start failed: {why}").into()
-}
-
-fn warn_of_loss(actor: &str, id: &EntityId, why: &impl std::fmt::Display) {
-    tracing::warn!(
-        target: "casty::cell::task",
-        actor = %label(&actor),
-        entity = %label(&id),
-        why = %line(why),
-        "the changes and sends of on_stop may be lost"
-    );
 }
 
 /// Gives the handler or hook that `scope` has just begun its span and its context.

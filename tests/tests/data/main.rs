@@ -7,6 +7,7 @@ mod diffs;
 mod earlier;
 mod edits;
 mod exactness;
+mod failover;
 mod following;
 mod hooks;
 mod imports;

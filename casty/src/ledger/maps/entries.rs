@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::{entry_name, map_name};
 use crate::base::{BoxError, RangeScan, stable_hash_parts};
 use crate::ledger::overlay::Overlay;
-use crate::ledger::{GroupView, Owner, Space};
+use crate::ledger::{GroupView, NoTable, Owner, Space};
 use crate::state::StoredEntries;
 
 /// The maps in the entity's fields share this, and read through it without a ledger.
@@ -52,6 +52,10 @@ impl StoredEntries for Entries {
         // The table may read a disk.
         drop(overlay);
         Ok(self.group.rows()?.scan(self.group.entity_type(), self.owner.id(), Space::Entries, &prefix, scan)?)
+    }
+
+    fn has_moved(&self) -> bool {
+        matches!(self.group.rows(), Err(NoTable::NotLeading))
     }
 
     fn owner_hash(&self) -> u64 {

@@ -35,10 +35,25 @@ pub(crate) trait StoredEntries: Send + Sync {
     /// Offers `scan` the entries of a map as its next layers.
     fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError>;
 
+    /// Returns whether the entries cannot be read because another node now runs the entity.
+    fn has_moved(&self) -> bool {
+        false
+    }
+
     /// Returns a hash of the entity and its cluster, which a restore or a loss of committed entries changes.
     fn owner_hash(&self) -> u64 {
         0
     }
+}
+
+/// Ends a handler whose entries cannot be read.
+#[cold]
+fn fail_to_read(stored: &dyn StoredEntries, what: &str, why: &BoxError) -> ! {
+    if stored.has_moved() {
+        // This is an ordinary failover, so the panic hook is skipped.
+        std::panic::resume_unwind(Box::new(format!("cannot {what} of a map: {why}")));
+    }
+    fail(what, why)
 }
 
 thread_local! {
@@ -273,7 +288,7 @@ impl RawMap {
             return own.clone();
         }
         let (id, stored) = self.stored()?;
-        stored.get(id, key).unwrap_or_else(|why| fail("read an entry", &why))
+        stored.get(id, key).unwrap_or_else(|why| fail_to_read(stored, "read an entry", &why))
     }
 
     /// Adds, replaces or removes an entry. `old` is the entry that the key has.
@@ -318,7 +333,7 @@ impl RawMap {
         let span = scan.next_layer();
         scan.offer_all(self.own.range::<[u8], _>(span.bounds()).map(|(key, entry)| (&**key, entry.as_deref())));
         if let Some((id, stored)) = self.stored() {
-            stored.scan(id, &mut scan).unwrap_or_else(|why| fail("read the entries", &why));
+            stored.scan(id, &mut scan).unwrap_or_else(|why| fail_to_read(stored, "read the entries", &why));
         }
         let page = scan.finish();
         if is_at_end && let Some((first, _)) = page.rows.first() {
