@@ -15,27 +15,27 @@ use tokio::time::{Instant, timeout};
 use crate::stage::SECOND;
 
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
-const GROUP: GroupId = GroupId(1);
+pub(crate) const GROUP: GroupId = GroupId(1);
 
 /// A cluster with one group. Each prompt goes to an entity of its own.
-struct Service {
-    cluster: Cluster,
-    model: Model,
+pub(crate) struct Service {
+    pub(crate) cluster: Cluster,
+    pub(crate) model: Model,
     /// They belong to the node `caller`, which does not lead at first unless it is alone.
-    assistants: Entities<Assistant>,
-    caller: usize,
+    pub(crate) assistants: Entities<Assistant>,
+    pub(crate) caller: usize,
 }
 
-fn prompt(id: u64, seconds: u32) -> Prompt {
+pub(crate) fn prompt(id: u64, seconds: u32) -> Prompt {
     Prompt { id, takes: seconds * SECOND, listens: true, fails_once: false }
 }
 
 impl Service {
-    async fn start(nodes: usize) -> Self {
+    pub(crate) async fn start(nodes: usize) -> Self {
         Self::start_with(nodes, |config| config).await
     }
 
-    async fn start_with(nodes: usize, settings: fn(NodeConfig) -> NodeConfig) -> Self {
+    pub(crate) async fn start_with(nodes: usize, settings: fn(NodeConfig) -> NodeConfig) -> Self {
         let model = Model::default();
         let config =
             |config: NodeConfig| settings(config.groups(1).drain_timeout(DRAIN_TIMEOUT).provide(model.clone()));
@@ -47,13 +47,13 @@ impl Service {
     }
 
     /// Starts a run, and waits until its attempt runs.
-    async fn ask(&self, prompt: Prompt) -> RunId<Answer> {
+    pub(crate) async fn ask(&self, prompt: Prompt) -> RunId<Answer> {
         let run = self.assistants.entity(prompt.id.to_string()).answer(prompt).await.unwrap();
         eventually(DEADLINE, "the attempt starts", || !self.model.tries(prompt.id).is_empty()).await;
         run
     }
 
-    async fn outcome(&self, id: u64, run: RunId<Answer>) -> Outcome<Result<Text, GaveUp>> {
+    pub(crate) async fn outcome(&self, id: u64, run: RunId<Answer>) -> Outcome<Result<Text, GaveUp>> {
         timeout(300 * SECOND, self.assistants.outcome(id.to_string(), run)).await.expect("the run finishes").unwrap()
     }
 
@@ -137,6 +137,24 @@ async fn a_stopping_leader_hands_over_to_a_successor_that_returns() {
         assert_eq!(service.outcome(1, long).await, Ok(Ok(Text::Whole)));
         assert_eq!(service.model.tries(1).len(), 1);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopping_leader_hands_over_to_a_successor_that_returns_late() {
+    let mut service = Service::start_with(3, |config| config.election_timeout(15 * SECOND)).await;
+    let long = service.ask(prompt(1, 19)).await;
+    let leader = service.cluster.leader_of(GROUP, service.caller).await;
+
+    service.cluster.tear_off(leader);
+    let node = service.cluster.take(leader);
+    let mut stopping = node.shutdown();
+    assert!(timeout(DRAIN_TIMEOUT / 2 + SECOND, &mut stopping).await.is_err());
+    service.cluster.network.heal();
+
+    let (started, _) = tokio::join!(timeout(4 * SECOND, service.ask(prompt(2, 0))), stopping);
+    assert!(started.is_ok(), "a new run waits for the attempt of the stopping node");
+    assert_eq!(service.outcome(1, long).await, Ok(Ok(Text::Whole)));
+    assert_eq!(service.model.tries(1).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -98,7 +98,8 @@ impl HandOver {
         let carrier = self.replicas.carrier();
         let patience = self.replicas.time_to_drain();
         // A slow handover must not push the stop beyond the grace period of its supervisor.
-        let deadline = (Instant::now() + patience).min(began + patience * 3 / 2);
+        let latest = began + patience * 3 / 2;
+        let deadline = latest.min(Instant::now() + patience);
         carrier.close();
         if !carrier.is_empty() {
             tracing::info!(
@@ -112,13 +113,16 @@ impl HandOver {
         let drain = loop {
             self.carry_without_leading(deadline).await;
 
-            // A handover can take as long as a drain, so a late one would exceed the grace period too.
             tokio::select! {
                 biased;
                 drain = self.drain_and_carry(is_first, deadline) => break drain,
-                Ok(()) = timeout_at(began + patience / 2, self.successor_found()) => {}
+                Ok(()) = timeout_at(deadline, self.successor_found()) => {}
             }
-            self.hand_over_all(&self.core.host().groups()).await;
+
+            // A handover can take as long as a drain, so a late one must not exceed the grace period either.
+            let groups = self.core.host().groups();
+            let time_left = if began.elapsed() < patience / 2 { Duration::MAX } else { latest - Instant::now() };
+            let _ = timeout(time_left, self.hand_over_all(&groups)).await;
             is_first = false;
         };
 
