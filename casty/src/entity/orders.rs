@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{Call, RegionMessage};
 use super::scan::{is_scan, reveals_state};
+use super::table::Timing;
 use crate::codec::{DecodeError, decode, tag};
 use crate::ledger::{Guard, Number, RunKey, Space, StoredMessage};
 
@@ -17,6 +18,8 @@ pub(super) const ACTIVITY: u32 = tag("casty.activity");
 pub(super) const REPAIR: u32 = tag("casty.repair");
 /// Level 4.
 pub(super) const REPORT_CALL: u32 = tag("casty.report-call");
+/// Level 5.
+pub(super) const SURVIVED_TRY: u32 = tag("casty.survived-try");
 
 /// Replaces the tag of a request that its sender may not make.
 pub(super) const FORBIDDEN: u32 = tag("casty.forbidden");
@@ -64,6 +67,18 @@ pub(crate) struct CallReport {
     pub(crate) end: Option<CallEnd>,
 }
 
+/// Says that a try of a reminder or a post of the request's entity was cut off by a change of leader, and has crashed no process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SurvivedTry {
+    pub(crate) is_post: bool,
+    pub(crate) name: Bytes,
+    pub(crate) number: Number,
+    /// The timing that counts the try as lost.
+    pub(crate) marked: Timing,
+    /// The timing that the row had before.
+    pub(crate) unmarked: Timing,
+}
+
 /// Tells the handover of an attempt from earlier ones of the same row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mark(pub(crate) u64);
@@ -93,6 +108,7 @@ pub(crate) enum Advice {
 pub(super) enum Order {
     Activity,
     ReportCall(CallReport),
+    SurvivedTry(SurvivedTry),
     Watch(Watch, Awaited),
     Repair(Repair),
 }
@@ -117,6 +133,7 @@ impl Order {
             WATCH_OUTCOME => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Awaited::Outcome(run)))),
             REPAIR => Some(decode(body).map(Self::Repair)),
             REPORT_CALL => Some(decode(body).map(Self::ReportCall)),
+            SURVIVED_TRY => Some(decode(body).map(Self::SurvivedTry)),
             _ => None,
         }
     }
@@ -128,7 +145,7 @@ impl RegionMessage {
     pub(crate) fn restrict(&mut self, is_client: impl FnOnce() -> bool) {
         if let Call::Request(request) = &mut self.what
             && (Guard::is_of_runner(request.tag)
-                || matches!(request.tag, REPAIR | ACTIVITY | REPORT_CALL)
+                || matches!(request.tag, REPAIR | ACTIVITY | REPORT_CALL | SURVIVED_TRY)
                 || is_scan(self.session) && reveals_state(&request.body))
             && is_client()
         {
@@ -156,6 +173,7 @@ mod tests {
             frame.restrict(|| true);
             matches!(frame.what, Call::Request(request) if request.tag == FORBIDDEN)
         };
-        assert_eq!([KEYED, REMINDER, POST, FOLLOW_UP, REPORT_CALL].map(is_forbidden), [false, true, true, true, true]);
+        assert!(!is_forbidden(KEYED));
+        assert_eq!([REMINDER, POST, FOLLOW_UP, REPORT_CALL, SURVIVED_TRY].map(is_forbidden), [true; 5]);
     }
 }

@@ -141,6 +141,13 @@ impl Steering {
         self.known.read().of(node).cloned()
     }
 
+    /// Returns the process of each peer with a link.
+    pub(crate) fn linked_processes(&self) -> Vec<(NodeKey, u64)> {
+        let known = self.known.read();
+        let linked = known.peers.iter().filter(|(_, peer)| peer.is_linked);
+        linked.map(|(node, peer)| (*node, peer.announced.process)).collect()
+    }
+
     pub(crate) fn build_of(&self, node: NodeKey) -> Option<Arc<str>> {
         self.known.read().of(node)?.label.clone()
     }

@@ -6,6 +6,7 @@ mod callers;
 mod clusters;
 mod edits;
 mod handovers;
+mod hiccups;
 mod interruptions;
 mod names;
 mod overdue;

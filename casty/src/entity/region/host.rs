@@ -15,7 +15,7 @@ use crate::base::{
 use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
-use crate::entity::orders::{Advice, CallReport, Mark};
+use crate::entity::orders::{Advice, CallReport, Mark, SurvivedTry};
 use crate::entity::programs::Lack;
 use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
@@ -119,6 +119,12 @@ impl Surroundings for OnNode {
             id,
             report,
         )
+    }
+
+    fn report_survived(&self, entity_type: u32, id: &EntityId, survived: SurvivedTry) {
+        if let Some(runner) = &self.table.rows {
+            runner.report_survived(entity_type, id, survived);
+        }
     }
 
     fn time_of_retry(&self, row: &RowName) -> Option<u64> {

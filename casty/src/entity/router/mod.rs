@@ -268,6 +268,11 @@ impl Router {
         self.sender.transport.reached_level()
     }
 
+    /// Returns whether this node has learned that another one leads a group.
+    pub(super) fn is_led_elsewhere(&self, group: GroupId) -> bool {
+        self.leader(group).is_some_and(|leading| leading.leader.node != self.me)
+    }
+
     /// Returns the origin under which requests leave.
     pub(crate) fn origin(&self) -> NodeKey {
         NodeKey(self.origin.load(Ordering::Acquire))

@@ -25,9 +25,17 @@ pub(super) struct Call {
 
 /// The other half of a [`Call`].
 pub(super) struct CallTask {
-    completing: Completing,
-    cancel: watch::Receiver<Duration>,
+    work: CallWork,
     end: oneshot::Sender<CallEnd>,
+}
+
+enum CallWork {
+    Run {
+        completing: Completing,
+        cancel: watch::Receiver<Duration>,
+    },
+    /// An earlier task runs the future.
+    Await(oneshot::Receiver<CallEnd>),
 }
 
 impl Call {
@@ -35,7 +43,13 @@ impl Call {
         let (cancel, cancelled) = watch::channel(Duration::MAX);
         let (end, ended) = oneshot::channel();
         let call = Self { cancel, interruption: completing.interruption.clone(), end: ended };
-        (call, CallTask { completing, cancel: cancelled, end })
+        (call, CallTask { work: CallWork::Run { completing, cancel: cancelled }, end })
+    }
+
+    /// Returns another task that ends with this call, for a runner that has not started the first one.
+    pub(super) fn follow(&mut self) -> CallTask {
+        let (end, ended) = oneshot::channel();
+        CallTask { work: CallWork::Await(std::mem::replace(&mut self.end, ended)), end }
     }
 
     /// Asks the future to return early.
@@ -59,20 +73,33 @@ impl Call {
 impl CallTask {
     /// Runs the future. Returns `None` if the handle was dropped.
     pub(super) async fn run(mut self) -> Option<CallEnd> {
-        let Completing { future, interruption, .. } = self.completing;
         let end = tokio::select! {
             biased;
             () = self.end.closed() => return None,
-            ended = AssertUnwindSafe(future).catch_unwind() => match ended {
-                Ok(Ok(message)) => CallEnd::Answered(message),
-                Ok(Err(why)) if why.is_unstorable_value() => CallEnd::Unstorable(why.to_string()),
-                Ok(Err(why)) => CallEnd::Failed(why.to_string()),
-                Err(panic) => CallEnd::Failed(format!("its future has panicked: {}", Failure::from_panic(panic).reason)),
-            },
-            Some(()) = cut_off(self.cancel, interruption) => CallEnd::CutOff,
+            end = self.work.run() => end,
         };
         self.end.send(end.clone()).ok()?;
         Some(end)
+    }
+}
+
+impl CallWork {
+    async fn run(self) -> CallEnd {
+        match self {
+            Self::Await(end) => end.await.unwrap_or(CallEnd::CutOff),
+            Self::Run { completing: Completing { future, interruption, .. }, cancel } => tokio::select! {
+                biased;
+                ended = AssertUnwindSafe(future).catch_unwind() => match ended {
+                    Ok(Ok(message)) => CallEnd::Answered(message),
+                    Ok(Err(why)) if why.is_unstorable_value() => CallEnd::Unstorable(why.to_string()),
+                    Ok(Err(why)) => CallEnd::Failed(why.to_string()),
+                    Err(panic) => {
+                        CallEnd::Failed(format!("its future has panicked: {}", Failure::from_panic(panic).reason))
+                    }
+                },
+                Some(()) = cut_off(cancel, interruption) => CallEnd::CutOff,
+            },
+        }
     }
 }
 

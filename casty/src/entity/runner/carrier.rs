@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::call::Call;
+use super::leftovers::KeptCalls;
 use crate::base::spawn_boxed;
 use crate::entity::Router;
 use crate::entity::api::handle::EntityPath;
@@ -45,11 +46,14 @@ pub(crate) struct Carrier {
     stage: watch::Sender<Stage>,
     /// One permit for each byte of a result.
     window: Arc<Semaphore>,
+    /// The calls of groups that this node has lost without a handover.
+    pub(super) kept: KeptCalls,
 }
 
 impl Default for Carrier {
     fn default() -> Self {
-        Self { stage: watch::Sender::default(), window: Arc::new(Semaphore::new(CARRIED_BYTES_MAX)) }
+        let window = Arc::new(Semaphore::new(CARRIED_BYTES_MAX));
+        Self { stage: watch::Sender::default(), window, kept: KeptCalls::default() }
     }
 }
 
@@ -133,6 +137,7 @@ impl Carrier {
     /// Drops all attempts without a report.
     pub(crate) fn stop(&self) {
         self.stage.send_replace(Stage::Stopped);
+        self.kept.clear();
     }
 }
 

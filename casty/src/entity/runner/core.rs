@@ -10,13 +10,14 @@ use parking_lot::Mutex;
 use super::drops::Drops;
 use super::ended::{ENDED_BYTES_MAX, Ended};
 use super::expiry::Expiry;
+use super::leftovers::{KeptCall, Leftovers};
 use super::outbox::Outbox;
 use super::posts::Posts;
 use super::reminders::Reminders;
 use super::turn::{Setback, Turn};
 use crate::base::{GroupId, Level, line};
 use crate::entity::controls::Controls;
-use crate::entity::orders::{CallEnd, CallReport};
+use crate::entity::orders::{CallEnd, CallReport, SurvivedTry};
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
 use crate::ledger::Completing;
 use crate::ledger::{Kind, Number, RunRow, Space};
@@ -62,6 +63,9 @@ pub(super) enum Input {
     Offered(RowName, Bytes, Completing),
     Completed(RowName, Number, CallEnd),
     Reported(RowName, CallReport),
+    /// The previous runner of this node has left a call.
+    Resumed(KeptCall),
+    Survived(RowName, SurvivedTry),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
     /// A group has another leader, whose program may handle what the last one could not.
@@ -160,9 +164,15 @@ impl Core {
         self.drops.len()
     }
 
-    /// Returns the number of open calls of which no drain has warned.
-    pub(super) fn unreported_calls(&self) -> usize {
-        if self.course == Course::Stopped { 0 } else { self.reminders.calls() }
+    /// Gives up the work that is under way, because the runner ends.
+    pub(super) fn leave(&mut self) -> Leftovers {
+        let mut leftovers = Leftovers::default();
+        // A region that ends in order has waited for its calls, and has taken its marks back.
+        if self.course != Course::Stopped {
+            self.reminders.leave(&mut leftovers);
+            self.posts.leave(&mut leftovers);
+        }
+        leftovers
     }
 
     /// Returns whether the runner has done what its course asks for.
@@ -205,6 +215,9 @@ impl Core {
                 self.posts.hurry_refused(&name);
                 if let Some(run) = RunRow::watched(&content) {
                     self.watch(&name, &run, turn);
+                    if run.cut_at() == Some(0) {
+                        self.reminders.hurry_cancelled(&name, turn)?;
+                    }
                 }
             }
             Input::Moved(step) => match step.row.space {
@@ -233,6 +246,9 @@ impl Core {
                 }
                 self.reminders.reported(&row, report, turn)?;
             }
+            Input::Resumed(kept) => self.reminders.resume(kept, turn)?,
+            Input::Survived(_, survived) if survived.is_post => self.posts.survived(&survived, turn),
+            Input::Survived(row, survived) => self.reminders.survived(row, &survived, turn)?,
             Input::Groups(groups) => self.posts.set_groups(groups),
             Input::NewLeader(group) => self.posts.hurry(Some(group)),
             Input::NewProgram => {

@@ -1,7 +1,8 @@
 //! Fires the reminders of a group, delivers its posts, removes its expired keys, ended runs and dropped maps, and builds its indexes.
 //!
 //! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
-//! [guard](crate::ledger::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
+//! [guard](crate::ledger::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it. Its
+//! [`leftovers`] only spare the next runner repetitions and delays.
 //!
 //! Its [task](task) passes inputs to the [core](core), whose parts are [`reminders`], [`posts`], [`expiry`] and [`ended`]. These have no clock and no I/O
 //! besides reading the table, and list their requests and moves in a [`Turn`](turn::Turn).
@@ -13,6 +14,7 @@ mod core;
 mod drops;
 mod ended;
 mod expiry;
+mod leftovers;
 mod meters;
 mod outbox;
 mod pass;
@@ -43,7 +45,7 @@ use self::outbox::Outbox;
 use self::pass::Passes;
 use self::task::{Event, Task};
 use super::FrameTransport;
-use super::orders::{Advice, CallReport};
+use super::orders::{Advice, CallReport, SurvivedTry};
 use super::shard::shard_of;
 use super::table::Step;
 use super::table::{RowName, SharedState, rows_prefix};
@@ -144,6 +146,13 @@ impl Shared {
         let advice = report.advice(self.table.entity_row(&row).map_err(unreadable)?.as_ref());
         self.send(Event::Input(Input::Reported(row, report)));
         Ok(advice)
+    }
+
+    /// Takes the news that a try under an earlier runner has crashed no process.
+    pub(super) fn report_survived(&self, entity_type: u32, id: &EntityId, survived: SurvivedTry) {
+        let space = if survived.is_post { Space::Posts } else { Space::Reminders };
+        let row = RowName { space, entity_type, entity: id.clone(), name: survived.name.clone() };
+        self.send(Event::Input(Input::Survived(row, survived)));
     }
 
     fn send(&self, event: Event) {

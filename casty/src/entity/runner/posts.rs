@@ -7,6 +7,8 @@
 //! Flows have two exceptions. The answer to a call passes a post that keeps failing. A call is withdrawn if its run is cancelled, or if it
 //! can never succeed and its run may give up. That withdrawal passes each post that is delayed.
 
+mod marks;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
@@ -111,7 +113,10 @@ enum Phase {
     Ready,
     Delayed(u64),
     /// The [marks](Turn::mark) of this flight are not committed yet.
-    Marking(Vec<Number>),
+    Marking {
+        flight: Vec<Number>,
+        last_mark: Timing,
+    },
     /// The flight has `places` in its lane until all of it is answered.
     Flying {
         places: usize,
@@ -353,8 +358,9 @@ impl Posts {
                 self.schedule(id);
             }
             // Moves are committed in order, so the flight may leave after its last mark.
-            Some((id, Phase::Marking(flight)))
-                if to.as_ref().is_some_and(|(timing, _)| timing.lost > 0) && self.awaited.remove(number).is_some() =>
+            Some((id, Phase::Marking { flight, last_mark }))
+                if to.as_ref().is_some_and(|(timing, _)| timing == last_mark)
+                    && self.awaited.remove(number).is_some() =>
             {
                 let flight = std::mem::take(flight);
                 self.fly(id, &flight, turn)?;
@@ -386,16 +392,6 @@ impl Posts {
             if let Some(&Queue { phase: Phase::Delayed(due), .. }) = self.queues.get(&id) {
                 self.delayed.remove(&(due, id));
                 self.make_ready(id);
-            }
-        }
-    }
-
-    /// Removes the marks of the attempts that are under way, because the region ends in order.
-    pub(super) fn take_marks_back(&mut self, turn: &mut Turn<'_>) {
-        for (number, post) in &mut self.posts {
-            if let Some(before) = post.unmarked.take() {
-                post.timing = before;
-                turn.unmark(post.row.clone(), *number, before);
             }
         }
     }
@@ -590,8 +586,8 @@ impl Posts {
             // An earlier attempt may have crashed a node, so this attempt is marked before it begins.
             if std::mem::take(&mut post.is_inherited) || post.timing.lost > 0 {
                 post.unmarked = Some(post.timing);
-                post.timing = turn.mark(post.row.clone(), *number, post.timing);
-                last_marked = Some(*number);
+                post.timing = turn.mark(post.row.clone(), *number, post.timing, u64::MAX);
+                last_marked = Some((*number, post.timing));
             }
         }
         let turns = self.targets.entry(queue.target.clone()).or_default();
@@ -599,9 +595,9 @@ impl Posts {
         if let Some(lane) = self.lanes.get_mut(&turns.lane) {
             lane.places.take(queue.target.entity_type, flight.len());
         }
-        let Some(last) = last_marked else { return self.fly(id, &flight, turn) };
+        let Some((last, last_mark)) = last_marked else { return self.fly(id, &flight, turn) };
         self.awaited.insert(last, id);
-        queue.phase = Phase::Marking(flight);
+        queue.phase = Phase::Marking { flight, last_mark };
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! Fires the reminders that are due, one at a time for each entity. Entity types take turns.
 
 pub(super) mod handover;
+mod succession;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -75,6 +76,8 @@ struct Firing {
     phase: Phase,
     /// The timing of the row before the [mark](Turn::mark) of this attempt, if it has one.
     unmarked: Option<Timing>,
+    /// The timing of that mark.
+    marked: Timing,
     /// The message of the future, once that has ended.
     result: Option<StoredMessage>,
     /// Whether that future belongs to a step of a flow.
@@ -119,6 +122,7 @@ impl Firing {
             number,
             phase: Phase::Asked(None),
             unmarked: None,
+            marked: Timing::default(),
             result: None,
             is_step: false,
             has_place: true,
@@ -200,11 +204,6 @@ impl Reminders {
     /// Returns whether no handler of a firing runs, and no call that this course has to wait for.
     pub(super) fn is_quiet(&self, course: Course) -> bool {
         self.firings.values().all(|it| !it.delays(course) && !matches!(it.phase, Phase::Marking | Phase::Asked(_)))
-    }
-
-    /// Returns the number of calls whose results are not handled yet, and would be lost with this runner.
-    pub(super) fn calls(&self) -> usize {
-        self.firings.values().filter(|firing| firing.is_calling() && firing.handover.is_none()).count()
     }
 
     /// Begins the firings that are due. Returns the time at which more is due.
@@ -405,7 +404,8 @@ impl Reminders {
             let mut firing = Firing::new(number);
             // An earlier leader may have tried what was due when the runner started.
             if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
-                turn.mark(row.clone(), stored.number, timing);
+                let latest = deadline_after(RunRow::watched(&stored.content).as_ref(), turn.now);
+                firing.marked = turn.mark(row.clone(), stored.number, timing, latest);
                 firing.phase = Phase::Marking;
                 firing.unmarked = Some(timing);
             } else {
@@ -471,7 +471,7 @@ impl Reminders {
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
         match firing.phase {
             // The mark is committed, so the attempt may begin.
-            Phase::Marking if timing.is_some_and(|timing| timing.lost > 0) => {
+            Phase::Marking if timing == Some(firing.marked) => {
                 firing.phase = Phase::Asked(None);
                 ask(self.opening, row, firing, turn);
             }
@@ -623,10 +623,9 @@ fn delay(row: &RowName, stored: &EntityRow, failure: Failed, hurried: Option<Tim
         turn.delay(row.clone(), stored.number, timing, failure.why);
         return timing;
     }
-    let mut latest = u64::MAX;
-    if let Ok(Some(run)) = RunRow::of(&stored.content) {
-        // Its deadline ends a run also while that is stuck.
-        latest = run.course().and_then(|course| course.deadline).filter(|time| *time > turn.now).unwrap_or(latest);
+    let run = RunRow::of(&stored.content).ok().flatten();
+    let latest = deadline_after(run.as_ref(), turn.now);
+    if let Some(run) = run {
         let is_patient = run.open.as_ref().is_some_and(|open| open.kind == Kind::Run)
             && !matches!(failure.outlook, Outlook::Final | Outlook::Held);
         let failures = if is_patient { STUCK_FAILURES } else { 1 };
@@ -635,4 +634,10 @@ fn delay(row: &RowName, stored: &EntityRow, failure: Failed, hurried: Option<Tim
         }
     }
     turn.fail_until(row.clone(), stored.number, stored.timing, failure, latest)
+}
+
+/// Returns the deadline of a run, if that is still to come. It ends the run also while that is delayed.
+fn deadline_after(run: Option<&RunRow>, now: u64) -> u64 {
+    let deadline = run.and_then(|run| run.course()?.deadline);
+    deadline.filter(|time| *time > now).unwrap_or(u64::MAX)
 }

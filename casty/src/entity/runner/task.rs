@@ -12,12 +12,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::carrier::{self, Carried};
 use super::core::{Allowed, Core, Course, Input, Setting};
+use super::leftovers::FormerRunner;
 use super::meters::RunnerMeters;
 use super::turn::{Completion, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure};
-use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
+use crate::base::{GroupId, Home, Level, NodeKey, StableMap, deadline, line, spawn_boxed};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Leading;
@@ -61,6 +62,8 @@ pub(super) struct Task {
     leaders: StableMap<GroupId, LeaderId>,
     /// Dropped when the core has reached its course.
     reached: Option<oneshot::Sender<()>>,
+    /// The processes of the other nodes at the last [mark](Turn::mark), or at the start.
+    peers: Vec<(NodeKey, u64)>,
 }
 
 impl Task {
@@ -81,6 +84,7 @@ impl Task {
         let core = Core::new(&setting, shared.outbox.clone(), &Turn::new(started_at, 0, &parts.table))?;
         shared.reminded.get_or_init(|| core.reminded_types());
         let meters = RunnerMeters::new(router.env().system(), group);
+        let peers = parts.types.steering().linked_processes();
         Ok(Self {
             parts,
             shared,
@@ -91,12 +95,15 @@ impl Task {
             open: Arc::default(),
             leaders: StableMap::default(),
             reached: None,
+            peers,
         })
     }
 
     pub(super) async fn run(mut self, mut received: mpsc::UnboundedReceiver<Event>) {
         let mut leaders = self.parts.router.watch_leaders();
         let mut events = vec![Event::Steer(self.parts.course, None)];
+        let kept = self.parts.carrier.kept.take(self.parts.group.id());
+        events.extend(kept.into_iter().map(|kept| Event::Input(Input::Resumed(kept))));
         let mut programs = self.parts.types.programs().watch();
         let mut learned = self.parts.types.learned();
         let mut steering = self.parts.types.steering().watch();
@@ -256,6 +263,9 @@ impl Task {
             loss.entity_type = self.parts.types.name(entity_type).unwrap_or_default();
             self.parts.types.retention().add_loss(entity_type, loss);
         }
+        if turn.has_marked {
+            self.peers = self.parts.types.steering().linked_processes();
+        }
         for request in turn.requests {
             self.submit(request);
         }
@@ -346,15 +356,15 @@ fn groups_of(router: &Router) -> Vec<GroupId> {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        let calls = self.core.unreported_calls();
-        if calls > 0 {
-            tracing::warn!(
-                target: "casty::entity::runner::task",
-                group = %self.parts.group.id(),
-                calls,
-                "cut off `complete_later` calls or attempts of flows, because this node has lost the group or its majority; they are made again"
-            );
-        }
+        let former = FormerRunner {
+            group: self.parts.group.id(),
+            opening: self.parts.opening,
+            router: self.parts.router.clone(),
+            carrier: self.parts.carrier.clone(),
+            types: self.parts.types.clone(),
+            peers: std::mem::take(&mut self.peers),
+        };
+        former.leave(self.core.leave());
         self.parts.crowding.set((self.parts.group.id(), self.parts.opening.1), Vec::new());
     }
 }

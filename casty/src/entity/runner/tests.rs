@@ -1,5 +1,7 @@
 //! Tests the core with lists of inputs. The test plays the log, the cells and the clock.
 
+mod succession;
+
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -88,10 +90,15 @@ impl Test {
 
     /// Starts a runner on a table with this many rows so far, and lets a moment pass.
     fn after(table: SharedState, now: u64, rows: u64) -> Self {
+        Self::starting_with(table, now, rows, [])
+    }
+
+    /// The same for a runner that has inputs in its first turn.
+    fn starting_with(table: SharedState, now: u64, rows: u64, inputs: impl IntoIterator<Item = Input>) -> Self {
         let core = Core::new(&setting(), Arc::default(), &Turn::new(now, 0, &table)).unwrap();
         let (moves, requests, calls) = Default::default();
-        let mut test = Self { core, table, now, uptime: 0, rows, moves, requests, calls, failures: 0 };
-        test.wait(1);
+        let mut test = Self { core, table, now: now + 1, uptime: 1, rows, moves, requests, calls, failures: 0 };
+        test.turn(inputs);
         test
     }
 

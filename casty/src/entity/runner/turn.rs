@@ -54,6 +54,8 @@ pub(super) struct Turn<'a> {
     /// The outcomes that are dropped early, by the tags of their entity type and their flow. The task names the type.
     pub(super) losses: StableMap<(u32, u32), Loss>,
     pub(super) moves: Vec<Move>,
+    /// Whether one of them is a [mark](Self::mark).
+    pub(super) has_marked: bool,
     pub(super) requests: Vec<Request>,
     pub(super) completions: Vec<Completion>,
     pub(super) carried: Vec<Carried>,
@@ -168,6 +170,7 @@ impl<'a> Turn<'a> {
             room: &|| Room::Enough,
             losses: StableMap::default(),
             moves: Vec::new(),
+            has_marked: false,
             requests: Vec::new(),
             completions: Vec::new(),
             carried: Vec::new(),
@@ -200,12 +203,16 @@ impl<'a> Turn<'a> {
 
     /// Counts an attempt as lost before it begins, and returns the new timing. A stored message that crashes its node would otherwise crash
     /// each leader in turn, for good.
-    pub(super) fn mark(&mut self, row: RowName, number: Number, Timing { failed, lost, .. }: Timing) -> Timing {
+    ///
+    /// The row has something else to do at the time `latest`.
+    pub(super) fn mark(&mut self, row: RowName, number: Number, before: Timing, latest: u64) -> Timing {
+        let Timing { failed, lost, .. } = before;
         let lost = lost.saturating_add(1);
         // The rows that are tried together with such a message must get other times.
         let spread = stable_hash_parts(&[&number.count.to_le_bytes(), &lost.to_le_bytes()]) % (loss_delay(lost) / 2);
-        let timing = Timing { due: self.now + loss_delay(lost) + spread, failed, lost };
+        let timing = Timing { due: latest.min(self.now + loss_delay(lost) + spread), failed, lost };
         self.shift(row, number, timing, "the last attempt has not ended, or its node was lost");
+        self.has_marked = true;
         timing
     }
 

@@ -422,6 +422,11 @@ impl OpenRegion {
                     Err(why) => Outcome::Refused(why),
                 }
             }
+            // If this gets lost, the row only waits as it would after a crash.
+            Some(Ok(Order::SurvivedTry(survived))) => {
+                self.starts.node.report_survived(session.entity_type, &request.entity, survived);
+                reasons::flag(true)
+            }
             Some(Ok(Order::Repair(repair))) => {
                 let entity = request.entity.clone();
                 let row =

@@ -12,7 +12,7 @@ use crate::cell::{CellHandle, EntityType, Report};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
-use crate::entity::orders::{Advice, CallReport};
+use crate::entity::orders::{Advice, CallReport, SurvivedTry};
 use crate::entity::programs::Lack;
 use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
@@ -93,6 +93,9 @@ pub(crate) trait Surroundings: Send {
 
     /// Passes the report of a carried attempt to the runner, and returns the answer.
     fn report_call(&self, entity_type: u32, id: &EntityId, report: CallReport) -> Result<Advice, Refusal>;
+
+    /// Tells the runner of a try that has crashed no process.
+    fn report_survived(&self, entity_type: u32, id: &EntityId, survived: SurvivedTry);
 
     /// Starts a cell for these requests. If the row has a newer version, its `back_to` must include that of this program.
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;

@@ -59,9 +59,9 @@ impl CallReport {
 }
 
 impl Firing {
-    /// Takes the future of a step, or a copy of its result, unless this node's carrier has it already.
-    fn take_progress(&mut self) -> Option<Progress> {
-        if !self.is_step || !self.is_calling() || !matches!(self.handover, None | Some(Handover::Adopted)) {
+    /// Takes the future of a call, or a copy of its result.
+    pub(super) fn take_progress(&mut self) -> Option<Progress> {
+        if !self.is_calling() {
             return None;
         }
         // The entity still gets the result, but the region may close before that is committed.
@@ -82,6 +82,10 @@ impl Reminders {
     /// Passes the attempts that run here to the node, and marks their rows.
     pub(in crate::entity::runner) fn hand_over(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
         for (row, firing) in &mut self.firings {
+            // Only steps are carried, and this node's carrier may have this one already.
+            if !firing.is_step || !matches!(firing.handover, None | Some(Handover::Adopted)) {
+                continue;
+            }
             let Some(progress) = firing.take_progress() else { continue };
             // Otherwise the run has moved on, and the firing is about to end.
             let Some(stored) = turn.table.entity_row(row)?.filter(|it| it.number == firing.number) else { continue };
@@ -118,17 +122,21 @@ impl Reminders {
         self.waiting.insert((until, row.key()));
         self.lane(row.entity_type).has_steps = true;
 
-        let has_place = self.open.room(row.entity_type) > 0;
-        if has_place {
-            self.open.take(row.entity_type, 1);
-        }
         let firing = Firing {
             phase: Phase::Carried { until: Some(until) },
             is_step: true,
-            has_place,
             handover: Some(Handover::Adopted),
             ..Firing::new(stored.number)
         };
+        self.add_running(row, firing);
+    }
+
+    /// Adds a firing that has begun under another runner. It takes a place if one is free.
+    pub(super) fn add_running(&mut self, row: RowName, mut firing: Firing) {
+        firing.has_place = self.open.room(row.entity_type) > 0;
+        if firing.has_place {
+            self.open.take(row.entity_type, 1);
+        }
         self.firings.insert(row, firing);
     }
 

@@ -9,7 +9,7 @@ use super::ROUTER;
 use crate::base::{BoxError, EntityId, NodeKey, RequestId};
 use crate::cell::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
 use crate::entity::meters::EntityMeters;
-use crate::entity::orders::{Advice, CallReport};
+use crate::entity::orders::{Advice, CallReport, SurvivedTry};
 use crate::entity::programs::Lack;
 use crate::entity::region::open::{CellKey, Requests, Started, Starting, Surroundings};
 use crate::entity::settings::EntityTypeSettings;
@@ -136,6 +136,8 @@ impl Surroundings for Node {
     fn report_call(&self, _: u32, _: &EntityId, _: CallReport) -> Result<Advice, Refusal> {
         Ok(Advice::Drop)
     }
+
+    fn report_survived(&self, _: u32, _: &EntityId, _: SurvivedTry) {}
 
     fn time_of_retry(&self, _: &RowName) -> Option<u64> {
         Some(0)
