@@ -199,7 +199,8 @@ impl Admin {
         self.change(|config| config.backups = Some(backups))
     }
 
-    /// Sets whether the program is ready. `/readyz` passes if it is, and the node [is serving](Node::is_serving). While it is not, the
+    /// Sets whether the program is ready. `/readyz` passes if it is, and the node [is serving](Node::is_serving) and
+    /// not [cut off](Monitor::is_cut_off). While the program is not ready, the
     /// health of the cluster is degraded. Default: `true`.
     pub fn set_ready(&self, is_ready: bool) -> &Self {
         self.0.monitor.set_ready(is_ready);

@@ -19,7 +19,10 @@ pub(super) async fn live(call: Call) -> Answer {
 }
 
 pub(super) async fn ready(call: Call) -> Answer {
-    Ok(probe(call.config.is_ready && call.monitor.is_serving(), "the node starts, leaves or stops"))
+    if !call.config.is_ready || !call.monitor.is_serving() {
+        return Ok(probe(false, "the node starts, leaves or stops"));
+    }
+    Ok(probe(!call.monitor.is_cut_off(), "the node is cut off from its cluster; check the network"))
 }
 
 pub(super) async fn metrics(call: Call) -> Answer {

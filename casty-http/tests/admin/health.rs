@@ -127,3 +127,21 @@ async fn the_status_is_not_ok_while_the_probe_of_readiness_fails() {
         assert_eq!(call(desk.address, "GET /readyz", &[], "").await.status, probe);
     }
 }
+
+#[tokio::test]
+async fn the_probe_of_readiness_fails_on_a_node_without_a_majority_and_that_of_liveness_passes() {
+    let mut nodes = cluster(3, |_, config| config).await;
+    let desk = Desk::of(&nodes[0]).await;
+    assert_eq!(call(desk.address, "GET /readyz", &[], "").await.status, 200);
+
+    nodes.truncate(1);
+    let mut probes = tokio::time::interval(Duration::from_millis(100));
+    in_time(async {
+        while call(desk.address, "GET /readyz", &[], "").await.status != 503 {
+            probes.tick().await;
+        }
+    })
+    .await;
+    assert_eq!(call(desk.address, "GET /livez", &[], "").await.status, 200);
+    assert!(nodes[0].is_serving());
+}

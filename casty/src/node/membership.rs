@@ -24,7 +24,8 @@ impl Node {
     ///
     /// The answer is `true` from the moment at which [`ready`](Self::ready) would first return until the node begins to shut
     /// down or [ends](Self::ended) by itself. It does not depend on other nodes in between, so the failure of one node does not
-    /// take the others out of service.
+    /// take the others out of service. To keep callers away from a node that has lost the others, also ask
+    /// [`Monitor::is_cut_off`](crate::monitor::Monitor::is_cut_off).
     pub fn is_serving(&self) -> bool {
         self.inner.ready.is_serving()
     }

@@ -70,6 +70,8 @@ pub(crate) enum Capability {
     Sections,
     /// The request to an entity whose reply nobody reads.
     Sends,
+    /// The poll whether a node reaches a leader of entities.
+    LeaderPolls,
 }
 
 impl Capability {
@@ -83,7 +85,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            Losses | Marks | Sections | Sends => 5,
+            Losses | Marks | Sections | Sends | LeaderPolls => 5,
         }
     }
 }

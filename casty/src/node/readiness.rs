@@ -17,6 +17,8 @@ pub(crate) struct Readiness {
     awaits_past: AtomicBool,
     /// Set until the meta group has had its chance to record the mark of this start.
     awaits_mark: AtomicBool,
+    /// Set while the node has not reached the serving part of its cluster for some seconds.
+    is_cut_off: AtomicBool,
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
@@ -58,6 +60,15 @@ impl Readiness {
 
     pub(crate) fn set_awaits_mark(&self, awaits: bool) {
         self.awaits_mark.store(awaits, Ordering::Release);
+    }
+
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.is_cut_off.load(Ordering::Acquire)
+    }
+
+    /// Records whether the node is cut off. Returns whether it was before.
+    pub(crate) fn set_cut_off(&self, is_cut_off: bool) -> bool {
+        self.is_cut_off.swap(is_cut_off, Ordering::AcqRel)
     }
 
     /// Returns whether the node has asked to leave the cluster.

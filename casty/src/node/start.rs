@@ -44,6 +44,7 @@ use super::services::entity_types::Declarations;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
+use super::services::isolation;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::names::{NameService, NodeNaming};
@@ -192,6 +193,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.declarations.clone().run());
     inner.core.tasks().spawn(inner.ready.clone().tell_expectations());
     inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
+    inner.core.tasks().spawn(isolation::watch(inner.core.clone(), inner.polls.clone()));
     inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
     inner.core.tasks().spawn(inner.monitoring.past.clone().take_over());
     inner.monitoring.room.start();

@@ -7,6 +7,7 @@ pub(super) mod entity_types;
 pub(super) mod events;
 pub(super) mod gateway;
 pub(super) mod group_recovery;
+pub(super) mod isolation;
 pub(super) mod level;
 pub(super) mod losses;
 pub(super) mod machines;

@@ -35,6 +35,8 @@ pub(crate) enum Poll {
     HighestTerm,
     /// 1 if the program has started the state machine of this group, or is not ready and may still start it.
     RunsMachine(GroupId),
+    /// 1 if the node reaches the leader of any group of entities. Level 5.
+    ReachesLeader,
 }
 
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
@@ -64,6 +66,10 @@ impl Polls {
             }
             Poll::RunsMachine(group) => {
                 (self.core.host().group(group).is_some() || !self.core.readiness().program_is_ready()).into()
+            }
+            Poll::ReachesLeader => {
+                let groups = self.core.router().groups();
+                groups.iter().any(|known| known.group != GroupId::META && known.leader.is_some()).into()
             }
         }
     }
@@ -129,7 +135,7 @@ impl Question for Polling<'_> {
     type Answer = u64;
 
     fn needs(&self) -> Capability {
-        Capability::Polls
+        if self.poll == Poll::ReachesLeader { Capability::LeaderPolls } else { Capability::Polls }
     }
 
     fn patience(&self) -> Duration {

@@ -14,7 +14,7 @@ use crate::base::{
 };
 use crate::codec::decode;
 use crate::entity::controls::Controls;
-use crate::entity::orders::{Activity, Advice, CallEnd, CallReport, Mark, Repair, Watch};
+use crate::entity::orders::{Activity, Advice, CallEnd, CallReport, Mark, Repair, SurvivedTry, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, Place, RowName, RunCount, RunCounts,
@@ -119,6 +119,7 @@ pub fn guard(bytes: &[u8]) -> bool {
             check_round_trip(body, decode, |run| run.pack().to_vec())
         }
         Some((21, body)) => check::<(CallReport, Advice)>(body),
+        Some((22, body)) => check::<SurvivedTry>(body),
         Some((18, body)) => check::<History>(body),
         Some((19, body)) => check_body(body, samples::queue_again, Vec::clone),
         Some((14, body)) => check::<Put>(body),
@@ -341,6 +342,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     let reply = StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body.clone() };
     let report =
         |end, advice| encoded(&(21_u8, CallReport { name: body.clone(), number, mark: Mark(300), end }, advice));
+    let marked = Timing { due: 300, failed: 1, lost: 2 };
+    let survived = SurvivedTry { is_post: true, name: body.clone(), number, marked, unmarked: Timing::default() };
     vec![
         encoded(&(14_u8, Put::Delete)),
         encoded(&(14_u8, Put::Change(replacement.clone()))),
@@ -372,6 +375,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         report(Some(CallEnd::Failed("why".to_owned())), Advice::Cancel),
         report(Some(CallEnd::Unstorable("why".to_owned())), Advice::Drop),
         report(Some(CallEnd::CutOff), Advice::Drop),
+        encoded(&(22_u8, survived)),
         [&[17], &*samples::fanning(run_row()).pack()].concat(),
         encoded(&(13_u8, message.clone().into_child().awaited_by(&caller))),
         encoded(&(13_u8, StoredMessage::cancelling(&step.clone().of_item(7)))),
@@ -604,6 +608,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Split { group: GroupId(3), first: 64 },
         ControlMessage::Poll { id: 4, poll: Poll::KnowsType(7) },
         ControlMessage::Poll { id: 4, poll: Poll::HighestTerm },
+        ControlMessage::Poll { id: 4, poll: Poll::ReachesLeader },
         ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
         ControlMessage::KnownMark { cluster_id: 7, mark: 300 },

@@ -111,3 +111,57 @@ async fn a_short_partition_neither_loses_nor_repeats_requests() {
         }
     }
 }
+
+/// Returns the numbers of the nodes that say that they are cut off.
+fn cut_off(cluster: &Cluster) -> Vec<usize> {
+    cluster.live().filter(|(_, node)| node.monitor().is_cut_off()).map(|(number, _)| number).collect()
+}
+
+/// Asserts that no other nodes say so for a while.
+async fn assert_only_cut_off(cluster: &Cluster, numbers: &[usize]) {
+    let until = tokio::time::Instant::now() + Duration::from_secs(15);
+    eventually(DEADLINE, "the time passes", || {
+        assert!(cut_off(cluster).iter().all(|number| numbers.contains(number)), "{:?}", cut_off(cluster));
+        tokio::time::Instant::now() >= until
+    })
+    .await;
+    assert_eq!(cut_off(cluster), numbers);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_node_without_a_majority_is_cut_off_and_it_keeps_serving() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    let isolated = cluster.leader_of(GroupId::META, 0).await;
+
+    cluster.isolate(isolated);
+    assert_only_cut_off(&cluster, &[isolated]).await;
+    assert!(cluster.node(isolated).is_serving() && cluster.node(isolated).monitor().is_alive());
+
+    cluster.network.heal();
+    eventually(DEADLINE, "the node returns", || cut_off(&cluster).is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_reaches_a_majority_but_no_leader_is_cut_off() {
+    let cluster = Cluster::start_paused(3, |config| config.groups(1)).await;
+    cluster.quiet().await;
+    let leader = cluster.leader_of(GroupId(1), 0).await;
+    let other = cluster.other_than(&[leader]);
+
+    for (from, to) in [(leader, other), (other, leader)] {
+        cluster.network.cut(from, &cluster.node(to).address());
+    }
+    assert_only_cut_off(&cluster, &[other]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_failure_of_one_node_cuts_off_no_other() {
+    // With one replica, the only group has no leader afterwards.
+    for (nodes, replicas) in [(2, 3), (3, 3), (3, 1), (5, 3)] {
+        let durability = || casty::cluster::Durability::development().replicas(replicas);
+        let mut cluster = Cluster::start_paused(nodes, |config| config.groups(1).durability(durability())).await;
+
+        cluster.crash(cluster.leader_of(GroupId(1), 0).await);
+        assert_only_cut_off(&cluster, &[]).await;
+    }
+}

@@ -74,6 +74,14 @@ impl Monitor {
         self.parts.upgrade().is_some_and(|parts| parts.ready.is_serving())
     }
 
+    /// Returns whether this node has for some seconds reached no majority of the nodes, or none of the leaders of entities that
+    /// other nodes reach. A load balancer should then avoid it, but a restart doesn't help.
+    ///
+    /// The failure of one node cuts off no other. So this is always `false` with fewer than three nodes.
+    pub fn is_cut_off(&self) -> bool {
+        self.parts.upgrade().is_some_and(|parts| parts.core.readiness().is_cut_off())
+    }
+
     /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish
     /// before [`Node::shutdown`](crate::cluster::Node::shutdown), so that [`can_stop`](Self::can_stop) refuses a second
     /// node meanwhile.
