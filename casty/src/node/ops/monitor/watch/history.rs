@@ -11,7 +11,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 
 use super::failures::Failures;
 use crate::actor::{DeadLetter, DeadReason};
-use crate::base::{GroupId, NodeId, NodeKey, SharedSort, SmallMap, StableMap, label};
+use crate::base::{GroupId, NodeId, NodeKey, SharedSort, SmallMap, StableMap, label, line};
 use crate::entity::{CallCount, EntityTypes};
 use crate::ledger::millis;
 use crate::net::Member;
@@ -62,6 +62,15 @@ struct Seen {
     has_joined: bool,
     member: Option<Member>,
     unreachable_since_ms: Option<u64>,
+}
+
+/// The leaderships that have moved since the last look.
+#[derive(Default)]
+struct LeaderChanges {
+    groups: usize,
+    /// One sentence for each new leader.
+    successors: Vec<String>,
+    predecessors: Vec<NodeKey>,
 }
 
 /// Returns the events of a report, the newest first. The `lasting` ones all stay.
@@ -227,19 +236,26 @@ impl History {
         }
     }
 
-    fn see_leaders(&mut self, now: u64, leaders: Vec<(GroupId, NodeKey)>) {
+    fn see_leaders(&mut self, now: u64, leaders: Vec<(GroupId, NodeKey)>) -> LeaderChanges {
+        let mut changes = LeaderChanges::default();
         let mut taken = SmallMap::<NodeKey, Vec<GroupId>>::new();
         for (group, leader) in leaders {
-            if self.leaders.insert(group, leader).is_some_and(|before| before != leader) {
-                taken.entry(leader).or_default().push(group);
+            let Some(before) = self.leaders.insert(group, leader).filter(|before| *before != leader) else { continue };
+            taken.entry(leader).or_default().push(group);
+            if !changes.predecessors.contains(&before) {
+                changes.predecessors.push(before);
             }
         }
+
         for (leader, groups) in taken {
             let Some(Seen { id, .. }) = self.nodes.get(&leader) else { continue };
             let text =
                 format!("{} leads {} {}", label(id), form(groups.len(), "group", "groups"), list(&groups, "and"));
+            changes.groups += groups.len();
+            changes.successors.push(text.clone());
             self.add(now, Status::Ok, text);
         }
+        changes
     }
 
     /// Makes one event of all new dead letters. It names no entity, because ids need a higher role than events.
@@ -288,7 +304,10 @@ impl HistoryWatch {
         };
         let nodes = topology.nodes().iter().map(|(key, entry)| (*key, entry.id.clone(), member(*key))).collect();
         let leader = |group: &GroupId| Some((*group, self.core.router().leader(*group)?.leader.node));
-        let leaders = topology.placements().keys().filter_map(leader).collect();
+        let mut leaders: Vec<_> = topology.placements().keys().filter_map(leader).collect();
+        // Nobody announces the leaders of state machines.
+        leaders
+            .extend(topology.begun_machines().filter_map(|(_, group)| Some((group, self.core.known_leader(group)?))));
         let now = millis(self.core.env().now());
         let steering = self.entity_types.steering();
         let builds = topology.nodes().iter().map(|(key, entry)| (&entry.id, steering.build_of(*key))).collect();
@@ -303,8 +322,19 @@ impl HistoryWatch {
         history.see_nodes(now, is_ready, nodes);
         history.see_builds(now, builds);
         history.see_groups(now, topology.placements().keys().copied().collect());
-        history.see_leaders(now, leaders);
+        let changes = history.see_leaders(now, leaders);
         history.see_dead_letters(now, self.core.id());
+        drop(history);
+
+        if changes.groups > 0 {
+            tracing::info!(
+                target: "casty::node::ops::monitor::watch::history",
+                groups = changes.groups,
+                before = %line(&list(changes.predecessors.iter().map(|node| self.core.shown_name(*node)), "and")),
+                now = %line(&changes.successors.join("; ")),
+                "groups have a new leader"
+            );
+        }
     }
 
     /// Has the dead letters of this node recorded from now on.
