@@ -114,6 +114,7 @@ impl Inbound for Dispatch {
                 inner.entity_types.steering().link_down(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
+                inner.reconciler.link_broke(peer);
                 inner.monitoring.reports.outdate();
             }
             PeerEvent::MemberUp(member) => {

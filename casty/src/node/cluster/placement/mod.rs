@@ -7,6 +7,7 @@
 //! [`rebalance`](crate::entity::allocation::rebalance) for the placements. The [`Reconciler`] carries out the
 //! steps.
 
+mod breaks;
 mod busy;
 mod copies;
 mod loads;
@@ -26,9 +27,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::breaks::LinkBreaks;
 use self::copies::Copies;
 use self::loads::Loads;
-use self::next::{Step, Wanted, next};
+use self::next::{Step, Wanted, awaited_voters, next};
 pub(crate) use self::plan::groups_that_grow;
 use self::plan::{View, groups_to_split, plan};
 use self::rise::Rise;
@@ -36,7 +38,7 @@ use self::splits::Splits;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
-use crate::base::{CollectTree, GroupId, Level, NodeKey, SmallMap, StableMap, line, small_map_of};
+use crate::base::{CollectTree, GroupId, Level, NodeKey, SmallMap, StableMap, label, line, list, small_map_of};
 use crate::entity::allocation::{Load, Zones};
 use crate::entity::controls::Rank;
 use crate::net::Member;
@@ -84,6 +86,7 @@ pub(crate) struct Reconciler {
     under_way: Mutex<UnderWay>,
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
     unfit: Mutex<BTreeSet<NodeKey>>,
+    breaks: Mutex<LinkBreaks>,
     rescues: AtomicBool,
     postponed: AtomicU64,
 }
@@ -130,6 +133,7 @@ impl Reconciler {
             wake: Notify::new(),
             under_way: Mutex::default(),
             unfit: Mutex::default(),
+            breaks: Mutex::default(),
             rescues: AtomicBool::new(false),
             postponed: AtomicU64::new(0),
         }
@@ -148,6 +152,35 @@ impl Reconciler {
     /// Returns the nodes that should not lead.
     pub(crate) fn unfit(&self) -> BTreeSet<NodeKey> {
         self.unfit.lock().clone()
+    }
+
+    /// Records that the link to a peer has ended.
+    pub(crate) fn link_broke(&self, peer: NodeKey) {
+        // Clients come and go, and never lead.
+        let Some(name) = self.core.name_of(peer) else { return };
+        if self.breaks.lock().record(peer, Instant::now()) {
+            tracing::warn!(
+                target: "casty::node::cluster::placement",
+                node = %label(&name),
+                "the link to a node keeps breaking, so it gets no leaderships for a while; unless it has restarted, \
+                 check the network and its MTU"
+            );
+        }
+    }
+
+    /// Returns whether the link to a node has broken several times, the last time a moment ago.
+    pub(crate) fn keeps_breaking(&self, node: NodeKey) -> bool {
+        self.breaks.lock().keeps_breaking(node, Instant::now())
+    }
+
+    /// Returns the nodes that get no leadership from this one now, because their links keep breaking.
+    pub(crate) fn held_back(&self) -> Vec<NodeKey> {
+        self.breaks.lock().held_back(Instant::now())
+    }
+
+    /// Returns the groups whose splits wait, each with the voters that are unreachable or behind. Without any, a voter is slow.
+    pub(crate) fn waiting_splits(&self) -> Vec<(GroupId, Vec<NodeKey>)> {
+        self.under_way.lock().splits.waiting(Instant::now())
     }
 
     /// Returns the zones of the nodes.
@@ -297,7 +330,13 @@ impl Reconciler {
         let (settled, child) =
             (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
         let wanted = Wanted { learners, settled, voters, split, has_unplaced_child: child.is_some() };
+        let roster = group.roster();
+        if wanted.split.is_some() {
+            self.note_awaited_voters(id, awaited_voters(self.core.me(), &roster));
+        }
+
         let unfit = self.unfit();
+        let held_back = self.held_back();
         let reaches = |node| self.core.links().reaches(node);
         let (unfit_since, absent) = {
             let under_way = self.under_way.lock();
@@ -310,6 +349,10 @@ impl Reconciler {
         let may_lead = |node| {
             if node == self.core.me() {
                 return !is_unfit;
+            }
+            // Each failure of a leader pauses the callers of its groups. Only a leader that cannot serve is worse.
+            if held_back.contains(&node) && !is_unfit {
+                return false;
             }
             // An unfit or distant leader takes a successor behind a slow link too, because all its own links may be slow.
             let is_distant = avoids && self.rank(node, id) != Rank::Avoiding;
@@ -331,7 +374,7 @@ impl Reconciler {
             may_lead: &may_lead,
             rank: &rank,
         };
-        let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
+        let Some(step) = next(&view, &roster, &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));
         if pauses_callers && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
@@ -359,6 +402,17 @@ impl Reconciler {
             self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
         }
         true
+    }
+
+    fn note_awaited_voters(&self, group: GroupId, voters: Vec<NodeKey>) {
+        if self.under_way.lock().splits.awaits(group, voters.clone(), Instant::now()) {
+            tracing::info!(
+                target: "casty::node::cluster::placement",
+                %group,
+                voters = %line(&list(voters.into_iter().map(|voter| self.core.shown_name(voter)), "and")),
+                "a split waits for voters that are unreachable or behind"
+            );
+        }
     }
 
     /// Has the meta group place a child that this node leads. A leader has committed an entry, so a majority has the child.

@@ -43,7 +43,7 @@ pub(super) struct View<'a> {
     pub(super) reaches: &'a dyn Fn(NodeKey) -> bool,
     /// Returns whether a node has been unreachable for a while.
     pub(super) is_silent: &'a dyn Fn(NodeKey) -> bool,
-    /// Returns whether a node could lead: its program has all entity types, its disk has room, and its links are fast.
+    /// Returns whether a node could lead: its program has all entity types, its disk has room, and its links are fast and steady.
     pub(super) may_lead: &'a dyn Fn(NodeKey) -> bool,
     pub(super) rank: &'a dyn Fn(NodeKey) -> Rank,
 }
@@ -64,11 +64,15 @@ pub(super) fn next(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Option<
     if wanted.has_unplaced_child {
         return step.filter(|step| !matches!(step, Step::Change(_)));
     }
-    let is_there =
-        |node: &NodeKey| *node == view.me || roster.answering.contains(node) && roster.caught_up.contains(node);
-    let may_split =
-        wanted.settled && roster.committed && roster.learners.is_empty() && roster.voters.iter().all(is_there);
-    step.or(wanted.split.filter(|_| may_split).map(Step::Split))
+    let is_calm = wanted.settled && roster.committed && roster.learners.is_empty();
+    let split = wanted.split.filter(|_| is_calm && awaited_voters(view.me, roster).is_empty());
+    step.or(split.map(Step::Split))
+}
+
+/// Returns the voters for which a split has to wait, because they do not answer or are behind.
+pub(super) fn awaited_voters(me: NodeKey, roster: &Roster) -> Vec<NodeKey> {
+    let is_there = |node: &NodeKey| *node == me || roster.answering.contains(node) && roster.caught_up.contains(node);
+    roster.voters.iter().copied().filter(|node| !is_there(node)).collect()
 }
 
 fn towards_placement(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Option<Step> {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::{GroupId, StableMap};
+use crate::base::{GroupId, NodeKey, SharedSort, StableMap};
 
 /// How long a request to split counts. It is repeated while its cause remains.
 const SPLIT_REQUEST_LIFETIME: Duration = Duration::from_secs(2);
@@ -16,6 +16,9 @@ const CATCHING_UP_MAX: Duration = Duration::from_millis(1_600);
 /// After a failure, the group serves this many times as long as its callers may have waited.
 const REST_FACTOR: u32 = 5;
 
+/// The log and the status name the voters for which a split has waited this long.
+const NOTABLE_WAIT: Duration = Duration::from_secs(2);
+
 #[derive(Default)]
 pub(super) struct Splits(StableMap<GroupId, Request>);
 
@@ -26,6 +29,16 @@ struct Request {
     patience: Duration,
     rests_until: Option<Instant>,
     has_warned: bool,
+    /// The voters that are unreachable or behind, and since when there have been any.
+    awaited: Option<(Vec<NodeKey>, Instant)>,
+    has_logged_wait: bool,
+}
+
+impl Request {
+    fn long_awaited(&self, now: Instant) -> Option<&[NodeKey]> {
+        let (voters, since) = self.awaited.as_ref()?;
+        (now >= *since + NOTABLE_WAIT).then_some(voters)
+    }
 }
 
 impl Splits {
@@ -33,7 +46,15 @@ impl Splits {
     ///
     /// The next check starts its lifetime. The simulator calls this outside of the runtime, where the clock is the real one.
     pub(super) fn want(&mut self, group: GroupId, first: u8) -> bool {
-        let new = Request { first: 0, until: None, patience: CATCHING_UP_MIN, rests_until: None, has_warned: false };
+        let new = Request {
+            first: 0,
+            until: None,
+            patience: CATCHING_UP_MIN,
+            rests_until: None,
+            has_warned: false,
+            awaited: None,
+            has_logged_wait: false,
+        };
         let request = self.0.entry(group).or_insert(new);
         request.until = None;
         std::mem::replace(&mut request.first, first) != first
@@ -47,6 +68,32 @@ impl Splits {
     /// Returns the bucket at which a group should split now.
     pub(super) fn due(&self, group: GroupId, now: Instant) -> Option<u8> {
         self.0.get(&group).filter(|it| it.rests_until.is_none_or(|until| until <= now)).map(|it| it.first)
+    }
+
+    /// Records the voters for which a split has to wait now. Returns `true` once, when the wait has become worth a line in the log.
+    pub(super) fn awaits(&mut self, group: GroupId, voters: Vec<NodeKey>, now: Instant) -> bool {
+        let Some(request) = self.0.get_mut(&group) else { return false };
+        let since = request.awaited.take().map_or(now, |(_, since)| since);
+        if !voters.is_empty() {
+            request.awaited = Some((voters, since));
+        }
+        request.long_awaited(now).is_some() && !std::mem::replace(&mut request.has_logged_wait, true)
+    }
+
+    /// Returns the groups whose splits wait for these voters. The list of a group is empty if its attempts have failed instead.
+    pub(super) fn waiting(&self, now: Instant) -> Vec<(GroupId, Vec<NodeKey>)> {
+        let mut waiting = Vec::new();
+        for (group, request) in &self.0 {
+            // A busy group may miss its first attempt.
+            let keeps_failing = request.patience > 2 * CATCHING_UP_MIN;
+            match request.long_awaited(now) {
+                Some(voters) => waiting.push((*group, voters.to_vec())),
+                None if keeps_failing => waiting.push((*group, Vec::new())),
+                None => {}
+            }
+        }
+        waiting.shared_sort();
+        waiting
     }
 
     /// Returns how long the callers of a group may wait for its voters.
@@ -70,6 +117,26 @@ impl Splits {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_split_is_reported_when_it_has_waited_for_a_voter_or_has_failed_twice() {
+        let mut splits = Splits::default();
+        let group = GroupId(1);
+        let began = Instant::now();
+        let later = began + NOTABLE_WAIT;
+        splits.want(group, 64);
+        assert!(!splits.awaits(group, vec![NodeKey(3)], began));
+        assert_eq!(splits.waiting(began), []);
+        assert!(splits.awaits(group, vec![NodeKey(3)], later));
+        assert!(!splits.awaits(group, vec![NodeKey(3)], later));
+        assert_eq!(splits.waiting(later), [(group, vec![NodeKey(3)])]);
+
+        splits.awaits(group, Vec::new(), later);
+        splits.failed(group, later);
+        assert_eq!(splits.waiting(later), []);
+        splits.failed(group, later);
+        assert_eq!(splits.waiting(later), [(group, Vec::new())]);
+    }
 
     #[test]
     fn attempts_that_fail_wait_longer_get_rarer_and_warn_once() {
