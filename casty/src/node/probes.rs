@@ -14,6 +14,12 @@ impl Node {
         self.inner.core.links().reaches(node)
     }
 
+    /// Returns whether this node keeps leaderships from a node whose link has broken several times.
+    #[cfg(feature = "sim-core")]
+    pub(crate) fn holds_nodes_back(&self) -> bool {
+        !self.inner.reconciler.held_back().is_empty()
+    }
+
     /// Asks the leader of a group to give the buckets from `first` on to a new group, for tests. It may decline.
     #[doc(hidden)]
     pub fn split_group(&self, group: GroupId, first: u8) {

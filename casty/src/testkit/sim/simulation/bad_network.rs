@@ -28,6 +28,9 @@ const RECONNECT_MAX: Duration = Duration::from_secs(3);
 /// The time after the last other fault in which leaders still move.
 const SETTLING_TIME: Duration = Duration::from_secs(15);
 
+/// The time after the last other fault in which a node whose links kept breaking may lead again.
+const HOLD_BACK_TIME: Duration = Duration::from_secs(65);
+
 const LEADERS_STAY: &str = "no leader changes without a fault";
 const CATCHES_UP: &str = "each replica catches up at the speed of its link";
 const SENT_ONCE: &str = "data is sent once";
@@ -42,6 +45,8 @@ impl Simulation {
         self.end_faults();
         self.run_until(HEALING_MAX, "the cluster heals", |me| me.is_whole(sim) && me.is_idle())?;
         self.check_on(0..self.founders, &Check::new(SERVES, |client| large_values::write(client, 1, 1)))?;
+        let all_may_lead = |me: &Self| me.cluster().nodes().all(|(_, node)| !node.holds_nodes_back());
+        self.run_until(HOLD_BACK_TIME, "each node may lead again", all_may_lead)?;
         self.run_for(SETTLING_TIME)?;
 
         let megabits = if self.rng.random() { 5 } else { 20 };
