@@ -67,6 +67,7 @@ pub(crate) use self::listening::Listening;
 #[cfg(feature = "sim")]
 pub(crate) use self::membership::{accepts_gossip, samples};
 pub(crate) use self::round_trips::{RoundTrip, RoundTrips};
+pub(crate) use self::transport::LinkLoad;
 pub(crate) use self::trust::check as check_trust;
 pub(crate) use self::wire::Labels;
 
@@ -115,6 +116,26 @@ impl Cluster {
     /// Returns the addresses whose names this node has lately failed to look up.
     pub(crate) fn unresolved(&self) -> Vec<String> {
         self.mesh.unresolved.lock().addresses()
+    }
+
+    /// Returns the addresses whose hosts have lately neither accepted nor refused a connection.
+    pub(crate) fn unanswered(&self) -> Vec<String> {
+        self.mesh.unanswered.lock().addresses()
+    }
+
+    /// Returns how long a recent name lookup took, if it was slow.
+    pub(crate) fn slow_lookup(&self) -> Option<Duration> {
+        self.mesh.net.slow_lookup()
+    }
+
+    /// Returns the load of the bulk lane to a node, or `None` without a link.
+    pub(crate) fn load_of_link(&self, to: NodeKey) -> Option<LinkLoad> {
+        Some(self.mesh.links.get(to)?.get(Lane::Bulk).load())
+    }
+
+    /// Returns how long a link may be silent.
+    pub(crate) fn link_timeout(&self) -> Duration {
+        self.mesh.timings.silence_max
     }
 
     /// Returns a recent error of a discovery.

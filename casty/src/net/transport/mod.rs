@@ -32,6 +32,7 @@ pub(super) use keep::{Connector, keep};
 pub(super) use links::Links;
 pub(super) use listen::listen;
 pub use outbox::Lane;
+pub(crate) use outbox::LinkLoad;
 pub(super) use outbox::{Bounds, Order, Outbox};
 pub(super) use peers::PeerTable;
 pub(super) use refusal_log::RefusalLog;

@@ -55,7 +55,9 @@ impl NoAnswer {
     /// Returns the cause, followed by what an operator can do about it.
     pub(crate) fn with_remedy(self) -> String {
         let remedy = match self {
-            Self::Unreachable | Self::Lost => "start it, or remove it with `casty remove`",
+            Self::Unreachable | Self::Lost => {
+                "start it or check the network; if it is gone for good, run `casty remove`"
+            }
             Self::EarlierRelease => "upgrade it",
             Self::TimedOut(_) => "try again",
         };

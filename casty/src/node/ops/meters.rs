@@ -120,6 +120,7 @@ impl Meters {
             self.measure_damage(&gauges);
             self.monitoring.own.measure_faults();
             self.monitoring.watches.history.record();
+            self.monitoring.watches.links.record();
             self.monitoring.sampler.record_period();
         }
     }
@@ -214,7 +215,7 @@ impl Meters {
     }
 
     fn measure_damage(&self, gauges: &Gauges) {
-        gauges.damaged.set(self.monitoring.own.sections().damage.len() as f64);
+        gauges.damaged.set(self.monitoring.own.damage().len() as f64);
 
         let disks = self.core.disks().borrow().clone();
         let own =

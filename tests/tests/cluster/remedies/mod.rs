@@ -5,6 +5,7 @@ mod charts;
 mod faults;
 mod machines;
 mod majority;
+mod network;
 mod nodes;
 mod replicas;
 mod secrets;

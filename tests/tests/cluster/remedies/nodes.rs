@@ -155,11 +155,8 @@ async fn a_cut_between_two_nodes_is_a_finding_on_all_nodes_and_no_third_node_may
     cluster.network.cut(1, &cluster.node(2).address());
     for number in 0..3 {
         let names_both = |text: &str| text.contains("node-2") && text.contains("node-3");
-        let is_found = |health: &Health| {
-            health.findings.iter().any(|it| {
-                it.kind == FindingKind::LinkCut && names_both(&it.text) || it.kind == FindingKind::NodeUnreachable
-            })
-        };
+        let is_found =
+            |health: &Health| health.findings.iter().any(|it| it.kind == FindingKind::LinkCut && names_both(&it.text));
         assert_eq!(health_with(cluster.node(number), is_found).await.status, Status::Degraded);
     }
     for number in 0..3 {

@@ -86,6 +86,15 @@ pub(crate) struct Bounds {
     pub(crate) all: usize,
 }
 
+/// How busy a lane is at one moment.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LinkLoad {
+    /// Whether frames wait because the connection takes no more.
+    pub(crate) is_full: bool,
+    /// The bytes that have left since the link opened.
+    pub(crate) sent_bytes: u64,
+}
+
 #[derive(Default)]
 struct Queue {
     /// The queues that have frames, in the order of their turns.
@@ -96,6 +105,8 @@ struct Queue {
     bytes: usize,
     /// The number of frames that were queued.
     pushed: u64,
+    /// The bytes that the writer has taken.
+    taken_bytes: u64,
     /// The size of the frames that leave in pieces.
     split_bytes: usize,
     /// `None` if the peer echoes no marks.
@@ -256,6 +267,7 @@ impl Outbox {
         let (before, room_at) = (queue.bytes, queue.room_at);
         let has_sent_group = queue.take_turns(batch);
         queue.take_marks(batch);
+        queue.taken_bytes += batch.len() as u64;
         let crossed = before > room_at && queue.bytes <= room_at;
         if queue.bytes == 0 {
             queue.room_at = self.bounds.all / 2;
@@ -318,6 +330,16 @@ impl Outbox {
     pub(super) fn is_stuck(&self, patience: Duration) -> bool {
         let queue = self.lock();
         !queue.queues.is_empty() && queue.window.as_ref().is_some_and(|it| it.is_stuck(Instant::now(), patience))
+    }
+
+    pub(in crate::net) fn load(&self) -> LinkLoad {
+        let queue = self.lock();
+        let is_full = match &queue.window {
+            Some(window) => !window.has_room() && !queue.queues.is_empty(),
+            // Without a window, frames pile up only while the writer waits for the socket.
+            None => queue.queues.iter().map(FrameQueue::bytes).sum::<usize>() > BATCH_BYTES,
+        };
+        LinkLoad { is_full, sent_bytes: queue.taken_bytes }
     }
 
     /// Returns whether frames of a group wait.

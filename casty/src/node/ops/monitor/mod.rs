@@ -61,7 +61,8 @@ impl Monitoring {
     ) -> Arc<Self> {
         let entity_types = replicas.entity_types().clone();
         let watches = Watches::new(&core, &replicas);
-        let own = OwnFigures::new(core.clone(), replicas, ready, copies.clone(), watches.clone(), config);
+        let own =
+            OwnFigures::new(core.clone(), replicas, reconciler.clone(), ready, copies.clone(), watches.clone(), config);
         let queries = Queries::new(core.clone(), copies.backups.clone(), watches.clone(), own.clone());
 
         let inspectors = Inspectors::new(core.clone(), entity_types.clone());

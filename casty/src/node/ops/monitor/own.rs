@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::protocol::sections::{DamagedNode, Sections};
+use super::protocol::sections::{DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
 use super::protocol::vitals::{Concerns, Faults, LeaderView, Notices, SlowLink, Troubles, Vitals};
 use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
@@ -17,6 +17,7 @@ use crate::entity::controls::Work;
 use crate::ledger::millis;
 use crate::net::{Role, WrongSecrets};
 use crate::node::NodeConfig;
+use crate::node::cluster::placement::Reconciler;
 use crate::node::cluster::ready::ReadyCheck;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
@@ -50,6 +51,7 @@ pub(crate) struct DataCopies {
 pub(crate) struct OwnFigures {
     core: Arc<Core>,
     replicas: Arc<Replicas>,
+    reconciler: Arc<Reconciler>,
     ready: Arc<ReadyCheck>,
     copies: DataCopies,
     watches: Arc<Watches>,
@@ -62,6 +64,7 @@ impl OwnFigures {
     pub(crate) fn new(
         core: Arc<Core>,
         replicas: Arc<Replicas>,
+        reconciler: Arc<Reconciler>,
         ready: Arc<ReadyCheck>,
         copies: DataCopies,
         watches: Arc<Watches>,
@@ -71,6 +74,7 @@ impl OwnFigures {
             entity_types: replicas.entity_types().clone(),
             core,
             replicas,
+            reconciler,
             ready,
             copies,
             watches,
@@ -308,13 +312,43 @@ impl OwnFigures {
         }
     }
 
-    pub(crate) fn sections(&self) -> Sections {
+    pub(super) fn sections(&self) -> Sections {
+        let splits = self.reconciler.waiting_splits().into_iter().map(|(group, voters)| WaitingSplit { group, voters });
+        Sections { damage: self.damage(), network: self.network(), splits: splits.collect() }
+    }
+
+    pub(crate) fn damage(&self) -> Vec<DamagedNode> {
         let is_down = |node| self.core.name_of(node).is_some() && !self.core.reaches(node);
         let mut damage = self.watches.damage.heard(is_down);
         if let Some(why) = self.core.stores().damage() {
             damage.push(DamagedNode { node: self.core.me(), why, obstacle: self.watches.damage.own_obstacle() });
         }
-        Sections { damage }
+        damage
+    }
+
+    fn network(&self) -> NetworkView {
+        let Some(cluster) = self.core.links().cluster() else { return NetworkView::default() };
+
+        let mut links = Vec::new();
+        for to in self.core.nodes().into_iter().filter(|node| *node != self.core.me()) {
+            let state = if !self.core.reaches(to) {
+                LinkState::Missing
+            } else if self.watches.links.linked_for(to) < LINKING {
+                LinkState::New
+            } else {
+                LinkState::Established
+            };
+            let keeps_breaking = self.reconciler.keeps_breaking(to);
+            links.push(PeerLink {
+                to,
+                state,
+                keeps_breaking,
+                full_at_kilobits: self.watches.links.full_at_kilobits(to),
+            });
+        }
+
+        let slow_lookup_ms = cluster.slow_lookup().map(|took| took.as_millis() as u64);
+        NetworkView { links, unanswered: cluster.unanswered(), slow_lookup_ms }
     }
 
     /// Returns the open links of this node whose round trip exceeds the advised third of the election timeout.

@@ -26,11 +26,14 @@ impl Repairs {
         let (&key, _) =
             topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
         let reaches = |other| self.core.reaches(other);
-        if let Some((_, reason)) = self.monitoring.surveyor.survey(&topology).await.depends_on_program(key) {
+        let survey = self.monitoring.surveyor.survey(&topology).await;
+        if let Some((_, reason)) = survey.depends_on_program(key) {
             return Err(MonitorError::Refused(format!("cannot make {} leave. {reason}", label(&node))));
         }
 
-        let refusal = if !reaches(key) {
+        let refusal = if !reaches(key) && survey.is_reached(key) {
+            "only other nodes reach it; ask one of them"
+        } else if !reaches(key) {
             "it is unreachable; start it, or use `casty remove`"
         } else if !has_replacement(&topology, key, reaches) {
             "no other node could take over its replicas; start one first"

@@ -39,11 +39,11 @@ pub enum FindingKind {
     DiskHangs,
     /// The writes to a disk are very slow.
     DiskSlow,
-    /// Two running nodes cannot reach each other.
+    /// Two running nodes cannot reach each other, or their link keeps breaking.
     LinkCut,
-    /// A link is too slow for the `election_timeout`.
+    /// A link is too slow for the `election_timeout`, or too narrow for its data.
     LinkSlow,
-    /// A node cannot look up the addresses of others.
+    /// A node cannot look up the addresses of others, or does so slowly.
     LookUpFailed,
     /// Nodes refuse each other's secrets.
     SecretsDiffer,
@@ -69,7 +69,7 @@ pub enum FindingKind {
     ReplicasBehind,
     /// A group waits for replicas to be copied.
     TooFewReplicas,
-    /// Groups move to other nodes.
+    /// Groups move to other nodes, or wait to split.
     GroupsMoving,
     /// A group would lose its majority if one zone failed.
     ZoneHasMajority,

@@ -50,7 +50,12 @@ impl Surveyor {
 
     pub(crate) async fn survey<'a>(&self, topology: &'a Topology) -> Survey<'a> {
         let reachable = || topology.nodes().keys().copied().filter(|node| self.core.reaches(*node));
-        let vitals = self.queries.vitals_of_each(reachable().collect()).await;
+        let asked: Vec<_> = reachable().collect();
+        let mut vitals = self.queries.vitals_of_each(asked.clone()).await;
+        // The others may have answered just before that node stopped, and would seem to still reach it.
+        if asked.iter().any(|node| !self.core.reaches(*node)) {
+            vitals = self.queries.vitals_of_each(reachable().collect()).await;
+        }
 
         // Links may have broken while the nodes were asked.
         let reachable: BTreeSet<_> = reachable().collect_tree();

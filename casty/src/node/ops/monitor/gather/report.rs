@@ -131,8 +131,12 @@ impl Surveyor {
             zone: member.and_then(|member| member.zone()).map(str::to_owned),
             state,
             unreachable_since_ms: since,
-            // Without majorities, the cluster replaces no node.
-            removal_ms: if status < Status::Unavailable { since.and_then(removal) } else { None },
+            // Without majorities, the cluster replaces no node. Nor does it replace one that others reach.
+            removal_ms: if status < Status::Unavailable && !survey.is_reached(node) {
+                since.and_then(removal)
+            } else {
+                None
+            },
             stop: survey.stop(node),
             leave_warning: lost_redundancy(survey.topology, node),
             build: self.entity_types.steering().build_of(node).map(|label| label.to_string()),

@@ -36,6 +36,7 @@ impl Survey<'_> {
         findings.extend(self.look_up_findings());
         findings.extend(self.unreachable_nodes());
         findings.extend(self.cut_findings());
+        findings.extend(self.breaking_link_findings());
         findings.extend(self.slow_link_findings());
         findings.extend(self.unfit_nodes());
         findings.extend(self.incomplete_groups());
@@ -59,7 +60,10 @@ impl Survey<'_> {
         findings.extend(Self::stuck_work(stuck));
         findings.extend(self.repair_notes());
         findings.extend(self.filling_disks());
+        findings.extend(self.full_link_notes());
+        findings.extend(self.slow_look_up_notes());
         findings.extend(self.moves());
+        findings.extend(self.waiting_splits());
         findings.extend(self.zone_findings());
         findings.extend(self.many_groups());
         findings.extend(self.silent_nodes());
@@ -79,6 +83,7 @@ impl Survey<'_> {
             remedy += &format!(" If their data is lost, run `{}`.", self.recover);
         }
         let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
+        remedy.insert_str(0, &self.silent_hosts(&down));
         let mut findings = self.secrets();
         // After a while, a node dials only its seeds. So one failed look-up may explain all missing links.
         let otherwise = format!("There is no link to {}. {remedy}", self.names(down.iter().copied(), "or"));
@@ -97,7 +102,9 @@ impl Survey<'_> {
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());
         findings.extend(self.certificates());
+        findings.extend(self.breaking_link_findings());
         findings.extend(self.slow_link_findings());
+        findings.extend(self.slow_look_up_notes());
         findings
     }
 
@@ -142,12 +149,12 @@ impl Survey<'_> {
 
     fn unreachable_nodes(&self) -> Vec<Finding> {
         let has_known_cause = |node| self.has_other_secret(node) || self.damage_of(node).is_some();
-        let down = self.nodes(|node| self.is_down(node) && !has_known_cause(node));
+        let down = self.nodes(|node| self.may_have_stopped(node) && !has_known_cause(node));
         let name = match down[..] {
             [only] => argument(self.topology.nodes()[&only].id.as_str()),
             _ => "NODE".to_owned(),
         };
-        let mut remedy = "Start each stopped node again with the same `node_id`.".to_owned();
+        let mut remedy = self.silent_hosts(&down) + "Start each stopped node again with the same `node_id`.";
         // A group without a majority cannot replace a replica.
         if !self.groups.iter().any(Standing::is_lost) {
             remedy += &format!(
@@ -156,8 +163,17 @@ impl Survey<'_> {
             );
         }
 
+        // It takes a few seconds until a missing link counts as cut, which has its own finding.
+        let cuts = self.cuts();
+        let is_cut = |node| cuts.iter().any(|(_, to)| *to == node);
+        let missed =
+            self.nodes(|node| self.is_down(node) && self.is_reached(node) && !has_known_cause(node) && !is_cut(node));
+        let verbs = ["is unreachable", "are unreachable"];
+        let check_network = "Other nodes still have a link. If this lasts, check the network of this node.";
+
         let findings = [
-            self.finding(FindingKind::NodeUnreachable, Degraded, &down, ["is unreachable", "are unreachable"], &remedy),
+            self.finding(FindingKind::NodeUnreachable, Degraded, &down, verbs, &remedy),
+            self.finding(FindingKind::NodeUnreachable, Degraded, &missed, verbs, check_network),
             self.finding(
                 FindingKind::NodeLostData,
                 Degraded,
@@ -215,6 +231,9 @@ impl Survey<'_> {
                 && self.damage_of(node).is_none()
         });
 
+        // A voter that only other nodes reach may be the leader.
+        let is_hidden = |node: &NodeKey| self.is_down(*node) && self.is_reached(*node);
+
         let findings = [
             self.finding(
                 FindingKind::ReplicasBehind,
@@ -241,7 +260,7 @@ impl Survey<'_> {
             self.group_finding(
                 FindingKind::NoLeader,
                 Degraded,
-                |group| group.has_majority() && group.leader.is_none(),
+                |group| group.has_majority() && group.leader.is_none() && !group.voters().iter().any(is_hidden),
                 ["has no leader", "have no leader"],
                 "An election takes about a second. If it lasts longer, check the network between the nodes. If a \
                  node has logged lost or damaged writes, start all other nodes, or run `casty recover --running` if \
@@ -405,6 +424,27 @@ impl Survey<'_> {
         let verbs = ["moves to other nodes", "move to other nodes"];
         let groups = self.group_finding(FindingKind::GroupsMoving, Ok, is_moving, verbs, "Calls continue meanwhile.");
         nodes.into_iter().chain(groups).collect()
+    }
+
+    fn waiting_splits(&self) -> Option<Finding> {
+        let splits: Vec<_> = self.vitals.values().flat_map(|it| &it.sections.splits).collect();
+        let groups: BTreeSet<_> = splits.iter().map(|split| split.group).collect_tree();
+        if groups.is_empty() {
+            return None;
+        }
+
+        let mut voters = self.names(splits.iter().flat_map(|split| split.voters.iter().copied()), "and");
+        let mut remedy =
+            "A split needs all voters of its group, and begins when they have caught up. Calls continue meanwhile.";
+        if voters.is_empty() {
+            voters = "a slow voter".to_owned();
+            remedy =
+                "Each attempt holds up the calls of its group for a moment. Check the disks and links of the voters.";
+        }
+        let subject = form(groups.len(), "split of group", "splits of groups");
+        let text =
+            format!("The {subject} {} {} for {voters}.", list(&groups, "and"), form(groups.len(), "waits", "wait"));
+        Some(Finding::new(FindingKind::GroupsMoving, Ok, text, remedy))
     }
 
     fn many_groups(&self) -> Option<Finding> {

@@ -32,6 +32,19 @@ impl Survey<'_> {
             .is_some_and(|(faults, address)| faults.unresolved.contains(address))
     }
 
+    /// Returns a note about the nodes whose resolvers are slow. Links do not wait for them.
+    pub(super) fn slow_look_up_notes(&self) -> Option<Finding> {
+        let took_ms = |node| self.vitals.get(&node)?.sections.network.slow_lookup_ms;
+        let slow = self.nodes(|node| took_ms(node).is_some());
+        let seconds = slow.iter().filter_map(|node| took_ms(*node)).max()? / 1_000;
+        let remedy = format!(
+            "A look-up has taken {seconds} s, so a changed address is found late. Check that each name server of \
+             these machines answers."
+        );
+        let verbs = ["looks up names slowly", "look up names slowly"];
+        self.finding(FindingKind::LookUpFailed, Status::Ok, &slow, verbs, &remedy)
+    }
+
     /// Returns a finding for each node that cannot look up the names of running nodes.
     pub(super) fn look_up_findings(&self) -> Vec<Finding> {
         let cuts = self.cuts();

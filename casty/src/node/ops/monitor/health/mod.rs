@@ -8,6 +8,7 @@ mod deploys;
 mod faults;
 mod findings;
 mod left_out;
+mod links;
 mod look_ups;
 mod mirrors;
 mod outcomes;
@@ -53,8 +54,8 @@ impl Survey<'_> {
             self.groups.iter().map(|group| group.leader.map_or(0, |_| group.spare())).min().unwrap_or(0).unsigned_abs();
         let may_fail = self.spare_programs().map_or(may_fail, |spare| spare.min(may_fail));
         // The nodes that remain may need each other for a majority.
-        let may_fail = if self.cuts().is_empty() { may_fail } else { 0 };
-        let other = if self.topology.nodes().keys().any(|node| self.is_down(*node)) { "other " } else { "" };
+        let may_fail = if self.cuts().is_empty() && self.breaking_links().is_empty() { may_fail } else { 0 };
+        let other = if self.topology.nodes().keys().any(|node| self.may_have_stopped(*node)) { "other " } else { "" };
         let advice = match may_fail {
             0 => format!("No {other}node may fail."),
             _ => format!("Any {may_fail} {other}{} may fail.", form(may_fail, "node", "nodes")),
@@ -68,7 +69,7 @@ impl Survey<'_> {
         if lost.is_empty() || self.disk_findings().iter().any(|finding| finding.status == Status::Unavailable) {
             return None;
         }
-        let stopped = lost.iter().flat_map(|group| group.lacking()).filter(|node| self.is_down(*node));
+        let stopped = lost.iter().flat_map(|group| group.lacking()).filter(|node| self.may_have_stopped(*node));
         let names = self.names(stopped, "or");
         if names.is_empty() || lost.iter().any(|group| self.needs_recovery(group)) {
             return Some(format!("Their replicas are gone. Run `{}`.", self.recover));
@@ -85,7 +86,8 @@ mod tests {
     use crate::base::{GroupId, NodeKey};
     use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
     use crate::node::cluster::meta::Topology;
-    use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, NodeCalls, Vitals};
+    use crate::node::ops::monitor::protocol::sections::{LinkState, PeerLink};
+    use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, NodeCalls, SlowLink, Vitals};
     use crate::node::ops::monitor::view::Disk;
     use crate::node::ops::report::{Finding, FindingKind};
     use crate::storage::DiskTrouble;
@@ -210,6 +212,72 @@ mod tests {
         survey.vitals.get_mut(&key('b')).unwrap().troubles.faults.unresolved.push("a:1".to_owned());
         let texts: Vec<_> = survey.findings(StuckCount::default()).into_iter().map(|it| it.text).collect();
         assert_eq!(texts, ["b cannot look up the name of a."]);
+    }
+
+    fn link_to(id: char) -> PeerLink {
+        PeerLink { to: key(id), state: LinkState::Established, keeps_breaking: false, full_at_kilobits: None }
+    }
+
+    fn figures<'a>(survey: &'a mut Survey<'_>, id: char) -> &'a mut Vitals {
+        survey.vitals.get_mut(&key(id)).unwrap()
+    }
+
+    #[test]
+    fn voters_that_only_others_reach_are_neither_lost_nor_to_be_removed() {
+        let topology = topology();
+        let [first, second, _] = replicas(&topology);
+        let up = without(&[first, second]);
+        let [asked, other] = [0, 1].map(|at| up.chars().nth(at).unwrap());
+        let kinds = |state| {
+            let mut survey = survey(&topology, &up, "", |_| {});
+            figures(&mut survey, asked).troubles.unreached = [key(first), key(second)].into();
+            figures(&mut survey, other).sections.network.links =
+                [first, second].map(|to| PeerLink { state, ..link_to(to) }).into();
+            let survey = Survey::new(&topology, survey.reachable, survey.older, survey.vitals, &|_| None);
+
+            let findings = survey.findings(StuckCount::default());
+            assert!(findings.iter().all(|it| !it.remedy.contains("casty re")), "{findings:#?}");
+            assert!(survey.obstacle_to_removal(key(first)).unwrap().starts_with("it answers"));
+            findings.into_iter().map(|it| it.kind).collect::<Vec<_>>()
+        };
+        assert_eq!(kinds(LinkState::Established), [FindingKind::LinkCut]);
+        assert_eq!(kinds(LinkState::New), [FindingKind::NodeUnreachable], "they may have just started");
+    }
+
+    #[test]
+    fn breaks_that_the_other_end_does_not_know_were_its_restarts() {
+        let topology = topology();
+        let mut survey = survey(&topology, "abcde", "", |_| {});
+        let headline = |survey: &Survey<'_>| survey.health(StuckCount::default()).to_string();
+        figures(&mut survey, 'a').sections.network.links.push(PeerLink { keeps_breaking: true, ..link_to('b') });
+        assert_eq!(headline(&survey), "All 5 nodes are up. Any 1 node may fail.");
+
+        let breaks = "The link of a to b keeps breaking. All groups answer. No node may fail.";
+        figures(&mut survey, 'b').sections.network.links.push(PeerLink { keeps_breaking: true, ..link_to('a') });
+        assert_eq!(headline(&survey), breaks);
+        survey.vitals.remove(&key('b'));
+        assert_eq!(headline(&survey), breaks, "a link that drops large packets carries no figures");
+    }
+
+    #[test]
+    fn longer_timeouts_are_not_advised_for_a_link_that_is_slow_because_it_is_full() {
+        let topology = topology();
+        let mut survey = survey(&topology, "abcde", "", |_| {});
+        let advises =
+            |survey: &Survey<'_>| survey.findings(StuckCount::default()).iter().any(|it| it.remedy.contains("timeout"));
+        figures(&mut survey, 'c').notices.slow_links.push(SlowLink {
+            to: key('b'),
+            round_trip_ms: 400,
+            is_avoided: true,
+        });
+        assert!(advises(&survey));
+
+        figures(&mut survey, 'a')
+            .sections
+            .network
+            .links
+            .push(PeerLink { full_at_kilobits: Some(20_000), ..link_to('b') });
+        assert!(!advises(&survey));
     }
 
     #[test]

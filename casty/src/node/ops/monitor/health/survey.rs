@@ -11,7 +11,7 @@ use crate::entity::controls::Work;
 use crate::net::Role;
 use crate::node::cluster::meta::disks::KnownDisks;
 use crate::node::cluster::meta::{Stay, Topology};
-use crate::node::ops::monitor::protocol::vitals::{Concerns, LeaderView, Vitals};
+use crate::node::ops::monitor::protocol::vitals::{Concerns, Vitals};
 use crate::node::ops::monitor::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
 use crate::node::ops::report::Finding;
 use crate::node::ops::report::words::{argument, form, list};
@@ -164,14 +164,17 @@ impl<'a> Survey<'a> {
                 },
                 None => {
                     let voters: BTreeSet<_> = placement.holders().into_iter().collect_tree();
-                    let answering: BTreeSet<_> = voters.intersection(&reachable).copied().collect_tree();
+                    let current: BTreeSet<_> = voters.intersection(&reachable).copied().collect_tree();
+                    // A voter that only other nodes reach still counts for the majority.
+                    let runs = |node: &NodeKey| current.contains(node) || vitals.values().any(|it| it.reaches(*node));
+                    let answering = voters.iter().copied().filter(runs).collect_tree();
                     let leader = announced(id).filter(|node| reachable.contains(node) && !vitals.contains_key(node));
                     Standing {
                         id,
                         leader,
                         is_confirmed: false,
                         voters: vec![voters],
-                        current: answering.clone(),
+                        current,
                         answering,
                         damaged: Vec::new(),
                         without_machine: BTreeSet::new(),
@@ -304,6 +307,16 @@ impl<'a> Survey<'a> {
         !self.is_gone(node) && !self.reachable.contains(&node)
     }
 
+    /// Returns whether this node or another one has a link to a node.
+    pub(crate) fn is_reached(&self, node: NodeKey) -> bool {
+        self.reachable.contains(&node) || self.vitals.values().any(|vitals| vitals.reaches(node))
+    }
+
+    /// Returns whether a node of the cluster is unreachable for all nodes that have answered.
+    pub(super) fn may_have_stopped(&self, node: NodeKey) -> bool {
+        self.is_down(node) && !self.is_reached(node)
+    }
+
     /// Returns the names of nodes for a sentence, in their order.
     pub(crate) fn names(&self, nodes: impl IntoIterator<Item = NodeKey>, last: &str) -> String {
         let ids: BTreeSet<_> =
@@ -348,6 +361,8 @@ impl<'a> Survey<'a> {
             let groups: Vec<_> = stopped.iter().map(|group| group.id).collect();
             let lacking = stopped.iter().flat_map(|group| group.lacking()).filter(|other| *other != node);
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
+            let (cut_off, down): (Vec<_>, Vec<_>) = down.into_iter().partition(|other| self.is_reached(*other));
+            let cut_off = self.names(cut_off, "and");
             let has_bad_disk =
                 |other: &NodeKey| self.disk_trouble(*other).is_some() || self.damage_of(*other).is_some();
             let disks = self.names(behind.iter().copied().filter(has_bad_disk), "and");
@@ -355,6 +370,7 @@ impl<'a> Survey<'a> {
             let stopping = self.names(behind.iter().copied().filter(is_stopping), "and");
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
+                _ if !cut_off.is_empty() => format!("Mend the network to {cut_off} first."),
                 _ if !stopping.is_empty() => format!("Wait for {stopping} to finish stopping, and to start again."),
                 _ if !disks.is_empty() => format!("Mend the disk of {disks} first."),
                 _ if stopped.iter().all(|group| !self.missed_by_machine(group).is_empty()) => format!(
@@ -375,6 +391,10 @@ impl<'a> Survey<'a> {
             let from = self.names([from], "and");
             let to = self.names([to], "and");
             return refused(Vec::new(), format!("{from} cannot reach {to}. Mend the network first."));
+        }
+        if let Some((from, to)) = self.breaking_links().into_iter().find(|(from, to)| *from != node && *to != node) {
+            let ends = self.names([from, to], "and");
+            return refused(Vec::new(), format!("The link between {ends} keeps breaking. Mend the network first."));
         }
         let doubt = affected.iter().find_map(|group| match group.leader {
             None => Some(format!("Group {} has no leader. Try again in a moment.", group.id)),
@@ -404,8 +424,7 @@ impl<'a> Survey<'a> {
 
     /// Returns why the cluster cannot remove a node that does not take part in that.
     pub(crate) fn obstacle_to_removal(&self, node: NodeKey) -> Option<String> {
-        let is_heard = |led: &LeaderView| led.answering.contains(&node);
-        if self.reachable.contains(&node) || self.vitals.values().any(|vitals| vitals.led.iter().any(is_heard)) {
+        if self.is_reached(node) {
             return Some("it answers; use `casty leave`, or stop it first".to_owned());
         }
         // A state machine that no program starts cannot change its voters.

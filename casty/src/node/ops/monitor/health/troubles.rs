@@ -2,6 +2,7 @@
 
 use super::survey::{Standing, Survey};
 use crate::base::NodeKey;
+use crate::node::ops::monitor::protocol::sections::LinkState;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
 use crate::node::ops::report::Status::{Degraded, Unavailable};
 use crate::node::ops::report::{Finding, FindingKind};
@@ -52,10 +53,12 @@ impl Survey<'_> {
 
     /// Returns the pairs of running nodes of which the first cannot reach the second.
     pub(super) fn cuts(&self) -> Vec<(NodeKey, NodeKey)> {
-        // A node that only this one cannot reach may still answer a leader. If it is the leader, the groups say so
-        // themselves.
-        let is_reached_by_others =
-            |node: NodeKey| self.vitals.values().flat_map(|it| &it.led).any(|led| led.answering.contains(&node));
+        // A node that has just started reaches one node before the next, and cannot tell this one so. Earlier releases
+        // report no links, but their leaders report who answers.
+        let is_reached_by_others = |node: NodeKey| {
+            self.links().any(|(_, link)| link.to == node && link.state == LinkState::Established)
+                || self.vitals.values().flat_map(|it| &it.led).any(|led| led.answering.contains(&node))
+        };
         let runs = |node: &&NodeKey| {
             (self.reachable.contains(node) || is_reached_by_others(**node))
                 && !self.vitals.get(node).is_some_and(Vitals::comes_or_goes)
@@ -89,6 +92,8 @@ impl Survey<'_> {
         let mut cuts = self.cuts();
         // These have a finding that names the cause.
         cuts.retain(|&(from, to)| !self.cannot_look_up(from, to) && !self.cannot_look_up(to, from));
+        let breaking = self.breaking_links();
+        cuts.retain(|&(from, to)| !breaking.contains(&(from, to)) && !breaking.contains(&(to, from)));
         cuts.chunk_by(|one, next| one.0 == next.0).map(finding).collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::sections::{DamagedNode, Sections};
+use super::sections::{DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
 use super::vitals::{Concerns, LeaderView, NodeCalls, Notices, ProgramState, SlowLink, Troubles, Vitals};
 use super::{Answer, Past, Query, Question, Ranks};
 use crate::base::{GroupId, NodeKey};
@@ -98,7 +98,16 @@ pub(crate) fn samples() -> Vec<Query> {
     };
 
     let damaged = DamagedNode { node: NodeKey(300), why: "a".to_owned(), obstacle: Some("b".to_owned()) };
-    let sections = Sections { damage: vec![damaged] }.to_tagged();
+    let sections = Sections { damage: vec![damaged], ..Sections::default() }.to_tagged();
+
+    let link = |state| PeerLink { to: NodeKey(300), state, keeps_breaking: true, full_at_kilobits: Some(300) };
+    let network = NetworkView {
+        links: [LinkState::Missing, LinkState::New, LinkState::Established].map(link).into(),
+        unanswered: vec!["a:1".to_owned()],
+        slow_lookup_ms: Some(300),
+    };
+    let splits = vec![WaitingSplit { group: GroupId(3), voters: vec![NodeKey(300)] }];
+    let more_sections = Sections { network, splits, ..Sections::default() }.to_tagged();
 
     let answers = [
         Answer::Vitals(Box::new(vitals)),
@@ -110,6 +119,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Past { uptime_ms: 300, past: Past::sample(), charted: vec!["a".into()] },
         Answer::Notices(Box::default(), Box::default(), Troubles::default(), notices),
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), sections),
+        Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), more_sections),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

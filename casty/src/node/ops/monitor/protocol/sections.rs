@@ -6,10 +6,12 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::base::NodeKey;
+use crate::base::{GroupId, NodeKey};
 use crate::codec::{decode, encode};
 
 const DAMAGE: u16 = 1;
+const NETWORK: u16 = 2;
+const SPLITS: u16 = 3;
 
 /// The sections in a frame, each with its tag. Empty ones are left out.
 pub(crate) type TaggedSections = Vec<(u16, Bytes)>;
@@ -19,6 +21,9 @@ pub(crate) type TaggedSections = Vec<(u16, Bytes)>;
 pub(crate) struct Sections {
     /// The node itself if its file is damaged, and the damaged nodes that have asked it at their start.
     pub(crate) damage: Vec<DamagedNode>,
+    pub(crate) network: NetworkView,
+    /// The splits that wait in the groups that it leads.
+    pub(crate) splits: Vec<WaitingSplit>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,11 +34,52 @@ pub(crate) struct DamagedNode {
     pub(crate) obstacle: Option<String>,
 }
 
+/// The network, as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NetworkView {
+    /// One for each other node of the cluster.
+    pub(crate) links: Vec<PeerLink>,
+    /// The addresses whose hosts have lately neither accepted nor refused a connection.
+    pub(crate) unanswered: Vec<String>,
+    /// How long a recent name lookup took, if it was slow.
+    pub(crate) slow_lookup_ms: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PeerLink {
+    pub(crate) to: NodeKey,
+    pub(crate) state: LinkState,
+    pub(crate) keeps_breaking: bool,
+    /// How many kilobits a second it carries, if it stays full.
+    pub(crate) full_at_kilobits: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LinkState {
+    Missing,
+    /// It has just opened, so the other node may still be linking to the rest.
+    New,
+    Established,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WaitingSplit {
+    pub(crate) group: GroupId,
+    /// The voters that are unreachable or behind. Without any, the attempts fail because a voter is slow.
+    pub(crate) voters: Vec<NodeKey>,
+}
+
 impl Sections {
     pub(crate) fn to_tagged(&self) -> TaggedSections {
         let mut tagged = Vec::new();
         if !self.damage.is_empty() {
             tagged.push((DAMAGE, encode(&self.damage).unwrap_or_default().into()));
+        }
+        if self.network != NetworkView::default() {
+            tagged.push((NETWORK, encode(&self.network).unwrap_or_default().into()));
+        }
+        if !self.splits.is_empty() {
+            tagged.push((SPLITS, encode(&self.splits).unwrap_or_default().into()));
         }
         tagged
     }
@@ -41,7 +87,11 @@ impl Sections {
     /// Reads the sections of another node. One that cannot be read must not hide the rest of its answer.
     pub(crate) fn from_tagged(tagged: &TaggedSections) -> Self {
         let section = |wanted| tagged.iter().find(|(tag, _)| *tag == wanted).map(|(_, bytes)| bytes);
-        Self { damage: section(DAMAGE).and_then(|bytes| decode(bytes).ok()).unwrap_or_default() }
+        Self {
+            damage: section(DAMAGE).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
+            network: section(NETWORK).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
+            splits: section(SPLITS).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
+        }
     }
 }
 
@@ -51,7 +101,11 @@ mod tests {
 
     #[test]
     fn a_reader_skips_the_sections_of_a_later_release() {
-        let sections = Sections { damage: vec![DamagedNode { node: NodeKey(7), why: "w".to_owned(), obstacle: None }] };
+        let sections = Sections {
+            damage: vec![DamagedNode { node: NodeKey(7), why: "w".to_owned(), obstacle: None }],
+            network: NetworkView { slow_lookup_ms: Some(5_000), ..NetworkView::default() },
+            splits: vec![WaitingSplit { group: GroupId(1), voters: vec![NodeKey(7)] }],
+        };
         let mut tagged = sections.to_tagged();
         tagged.insert(0, (999, Bytes::from_static(b"later")));
         assert_eq!(Sections::from_tagged(&tagged), sections);

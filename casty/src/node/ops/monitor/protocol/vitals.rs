@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::sections::{DamagedNode, Sections};
+use super::sections::{DamagedNode, LinkState, Sections};
 use crate::base::{GroupId, NodeKey};
 use crate::entity::controls::Work;
 use crate::entity::ranking::Ranked;
@@ -49,6 +49,12 @@ impl Vitals {
     /// Returns the damage that `node`, the sender of these vitals, has reported about itself.
     pub(crate) fn own_damage(&self, node: NodeKey) -> Option<&DamagedNode> {
         self.sections.damage.iter().find(|damaged| damaged.node == node)
+    }
+
+    /// Returns whether the sender of these vitals has a link to a node. Earlier releases tell that only as leaders.
+    pub(crate) fn reaches(&self, node: NodeKey) -> bool {
+        self.sections.network.links.iter().any(|link| link.to == node && link.state != LinkState::Missing)
+            || self.led.iter().any(|led| led.answering.contains(&node))
     }
 
     /// Returns whether the program runs without the state machine of a group. That is unknown while it starts or stops.

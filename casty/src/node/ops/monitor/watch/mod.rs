@@ -4,6 +4,7 @@ pub(crate) mod charts;
 mod damage;
 mod failures;
 pub(super) mod history;
+mod links;
 pub(super) mod meters;
 pub(super) mod process;
 mod signals;
@@ -16,6 +17,7 @@ use std::sync::Arc;
 use self::charts::ChartWatch;
 use self::damage::DamageWatch;
 use self::history::HistoryWatch;
+use self::links::LinkWatch;
 use self::signals::Signals;
 use self::traffic::TrafficWatch;
 use self::variants::VariantWatch;
@@ -28,6 +30,7 @@ pub(crate) struct Watches {
     pub(crate) signals: Signals,
     pub(crate) damage: DamageWatch,
     pub(crate) history: HistoryWatch,
+    pub(crate) links: LinkWatch,
     pub(super) traffic: TrafficWatch,
     pub(super) charts: ChartWatch,
     pub(super) versions: VersionWatch,
@@ -41,6 +44,7 @@ impl Watches {
             signals: Signals::default(),
             damage: DamageWatch::default(),
             history: HistoryWatch::new(core.clone(), entity_types.clone()),
+            links: LinkWatch::new(core.clone()),
             traffic: TrafficWatch::new(core.clone(), entity_types.clone()),
             charts: ChartWatch::new(core.clone()),
             versions: VersionWatch::new(core.clone(), entity_types.clone(), replicas.clone()),
