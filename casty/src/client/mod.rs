@@ -377,8 +377,14 @@ async fn leave_cut_off_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
         // An ordinary election ends in this time.
         let waited = inner.router.patience() / 4 * 3;
         sleep(LEADERLESS_PERIOD).await;
-        let is_cut_off = gateway.misses_a_member() && inner.router.has_missed_leader_for(waited);
-        if is_cut_off && inner.links.is_attached() && inner.recoveries.try_write().is_ok() {
+        let is_cut_off = || gateway.misses_a_member() && inner.router.has_missed_leader_for(waited);
+        if !is_cut_off() {
+            continue;
+        }
+
+        // The news of a leader may wait behind large replies.
+        inner.round_trip().await;
+        if is_cut_off() && inner.links.is_attached() && inner.recoveries.try_write().is_ok() {
             gateway.change_node();
             // If no node knows a leader, moving doesn't help, and it ends the asks to actors.
             sleep(patience).await;

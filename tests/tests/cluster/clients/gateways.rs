@@ -4,7 +4,7 @@ use std::future::IntoFuture;
 use std::sync::Arc;
 use std::time::Duration;
 
-use casty::cluster::{Client, GroupId};
+use casty::cluster::{Client, GroupId, Net};
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 use tokio::sync::Notify;
@@ -219,12 +219,15 @@ async fn a_client_leaves_a_node_that_cannot_reach_the_leader_of_its_entity() {
 async fn a_calling_client_notices_a_silent_host_as_quickly_as_the_nodes() {
     let cluster = Cluster::start_paused(3, |config| config).await;
     cluster.entities::<Counter>("counter").await;
+    // The network of the test holds frames only on their way to an address.
+    let _listener = cluster.network.of(CLIENT).bind("client:7000").await.unwrap();
     let client = client(&cluster).await;
     let counter = client.entities::<Counter>("counter").await.unwrap().entity("c");
     assert_eq!(counter.next().await, Ok(1));
 
     let first = gateway(&cluster, &client).unwrap();
     cluster.isolate(first);
+    cluster.network.cut(first, "client:7000");
     cluster.network.cut(CLIENT, &cluster.node(first).address());
     assert_eq!(timeout(Duration::from_millis(2_500), counter.next()).await, Ok(Ok(2)));
 }
