@@ -3,21 +3,20 @@
 use casty_tests::assistant::*;
 use casty_tests::cluster::{DEADLINE, eventually};
 use futures_util::future::join_all;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::handovers::{GROUP, Service, prompt};
 use crate::stage::SECOND;
 
 impl Service {
-    /// Cuts the leader off until the other nodes have elected one of them. Returns the number of the old leader.
-    async fn depose_leader(&self) -> usize {
+    /// Cuts the leader off, and waits until the other nodes have elected one of them.
+    async fn depose_leader(&self) {
         let leader = self.cluster.leader_of(GROUP, self.caller).await;
         let other = self.cluster.other_than(&[leader]);
         self.cluster.tear_off(leader);
 
         let has_moved = || self.cluster.leader_now(GROUP, other).is_some_and(|now| now != leader);
         eventually(DEADLINE, "another node leads", has_moved).await;
-        leader
     }
 
     /// Ends all faults, and waits until each node knows the same leader.
@@ -29,7 +28,20 @@ impl Service {
     }
 
     async fn wait_for_tries(&self, id: u64, tries: usize) {
-        eventually(200 * SECOND, "the attempt is tried again", || self.model.tries(id).len() >= tries).await;
+        eventually(DEADLINE, "the attempt is tried again", || self.model.tries(id).len() >= tries).await;
+    }
+
+    /// Cuts all links until the running try is dropped. Returns whether the next one begins soon after they return.
+    async fn retries_soon_after_outage(&self, id: u64) -> bool {
+        for node in 0..3 {
+            self.cluster.isolate(node);
+        }
+        eventually(DEADLINE, "the try is dropped", || self.model.tries(id).iter().all(|it| it.ended.is_some())).await;
+        let tries = self.model.tries(id).len();
+        self.heal().await;
+
+        // A try that was carried is retried after ten seconds.
+        timeout(12 * SECOND, self.wait_for_tries(id, tries + 1)).await.is_ok()
     }
 }
 
@@ -80,14 +92,8 @@ async fn leaders_that_are_cut_off_without_a_crash_do_not_delay_a_run() {
     let service = Service::start(3).await;
     let run = service.ask(prompt(1, 30)).await;
 
-    for _ in 0..5 {
-        let tries = service.model.tries(1).len();
-        service.depose_leader().await;
-        service.heal().await;
-
-        let healed = Instant::now();
-        service.wait_for_tries(1, tries + 1).await;
-        assert!(healed.elapsed() < 2 * SECOND, "try {tries} has delayed the run by {:?}", healed.elapsed());
+    for outage in 0..8 {
+        assert!(service.retries_soon_after_outage(1).await, "outage {outage} has delayed the run");
     }
     assert_eq!(service.outcome(1, run).await, Ok(Ok(Text::Whole)));
 }
@@ -97,18 +103,25 @@ async fn a_cancel_does_not_wait_for_the_delay_after_lost_tries() {
     // At this level, nobody reports that a try has crashed no process.
     let service = Service::start_with(3, |config| config.level_max(4)).await;
     let run = service.ask(prompt(1, 500)).await;
-    while service.model.tries(1).len() < 4 {
-        let tries = service.model.tries(1).len();
-        service.depose_leader().await;
-        service.heal().await;
-        service.wait_for_tries(1, tries + 1).await;
+    while service.retries_soon_after_outage(1).await {
+        assert!(service.model.tries(1).len() < 8, "lost tries delay the run");
     }
-    service.depose_leader().await;
-    service.heal().await;
 
     let began = Instant::now();
     service.assistants.cancel("1", run).await.unwrap();
     service.outcome(1, run).await.unwrap_err();
-    assert!(began.elapsed() < 2 * SECOND, "{:?}", began.elapsed());
+    assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
     assert_eq!(service.model.undone(1), Some(None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_does_not_overtake_the_try_on_a_leader_that_is_cut_off() {
+    let service = Service::start(3).await;
+    let run = service.ask(prompt(1, 60)).await;
+    service.depose_leader().await;
+    service.wait_for_tries(1, 2).await;
+
+    service.assistants.cancel("1", run).await.unwrap();
+    eventually(8 * SECOND, "the attempt is undone", || service.model.undone(1).is_some()).await;
+    assert!(service.model.tries(1).iter().all(|it| it.ended.is_some()), "{:?}", service.model.tries(1));
 }

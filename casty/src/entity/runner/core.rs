@@ -64,7 +64,7 @@ pub(super) enum Input {
     Completed(RowName, Number, CallEnd),
     Reported(RowName, CallReport),
     /// The previous runner of this node has left a call.
-    Resumed(KeptCall),
+    Resumed(Box<KeptCall>),
     Survived(RowName, SurvivedTry),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
@@ -246,7 +246,7 @@ impl Core {
                 }
                 self.reminders.reported(&row, report, turn)?;
             }
-            Input::Resumed(kept) => self.reminders.resume(kept, turn)?,
+            Input::Resumed(kept) => self.reminders.resume(*kept, turn)?,
             Input::Survived(_, survived) if survived.is_post => self.posts.survived(&survived, turn),
             Input::Survived(row, survived) => self.reminders.survived(row, &survived, turn)?,
             Input::Groups(groups) => self.posts.set_groups(groups),

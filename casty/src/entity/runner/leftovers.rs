@@ -47,9 +47,12 @@ pub(super) struct KeptCall {
     pub(super) progress: Progress,
 }
 
-/// The calls that a node keeps, by the group and the [opening](super::RunnerParts::opening) of their runner.
+/// The group and the [opening](super::RunnerParts::opening) of a runner.
+type RunnerId = (GroupId, (u64, u64));
+
+/// The calls that a node keeps.
 #[derive(Default)]
-pub(super) struct KeptCalls(Mutex<SmallMap<(GroupId, (u64, u64)), Vec<KeptCall>>>);
+pub(super) struct KeptCalls(Mutex<SmallMap<RunnerId, Vec<KeptCall>>>);
 
 /// A runner that has ended.
 pub(super) struct FormerRunner {
@@ -99,7 +102,7 @@ impl FormerRunner {
             return;
         }
         let runtime = match Handle::try_current() {
-            Ok(runtime) if !self.router.is_closed() => runtime,
+            Ok(runtime) if !self.node_stops() => runtime,
             _ => return self.warn_of_cut_off(&calls),
         };
 
@@ -126,11 +129,15 @@ impl FormerRunner {
         while kept.lock().contains_key(&key)
             && Instant::now() < until
             && !self.router.is_led_elsewhere(self.group)
-            && !self.router.is_closing()
+            && !self.node_stops()
         {
             sleep(CHECK_PERIOD).await;
         }
         kept.lock().remove(&key).unwrap_or_default()
+    }
+
+    fn node_stops(&self) -> bool {
+        self.carrier.is_closing() || self.router.is_closing()
     }
 
     fn warn_of_cut_off(&self, calls: &[KeptCall]) {
@@ -149,7 +156,7 @@ impl FormerRunner {
             return;
         }
         while !self.have_all_survived() {
-            if self.router.is_closing() {
+            if self.node_stops() {
                 return;
             }
             sleep(CHECK_PERIOD).await;
@@ -169,7 +176,7 @@ impl FormerRunner {
     async fn report_try(&self, row: &RowName, survived: &SurvivedTry) {
         let family = self.group.family();
         let path = EntityPath::of(self.router.clone(), family, row.entity_type, shard_for(family), row.entity.clone());
-        while path.order::<bool>(SURVIVED_TRY, survived).await.is_err() && !self.router.is_closing() {
+        while path.order::<bool>(SURVIVED_TRY, survived).await.is_err() && !self.node_stops() {
             sleep(CHECK_PERIOD).await;
         }
     }

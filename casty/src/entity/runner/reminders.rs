@@ -57,6 +57,8 @@ pub(super) struct Reminders {
     offers: StableMap<RowName, (Bytes, Completing)>,
     /// The runs that are tried before the delay of this timing has ended. If that fails too, it does not count.
     hurried: StableMap<RowName, Timing>,
+    /// The runs whose attempts may still run on a former leader.
+    overlapped: StableMap<RowName, ()>,
     sweep: Sweep,
     review: Review,
     controls: Arc<Controls>,
@@ -163,6 +165,7 @@ impl Reminders {
             last_mark: stable_hash_parts(&[&group.0.to_le_bytes(), &opening.0.to_le_bytes(), &opening.1.to_le_bytes()]),
             offers: StableMap::default(),
             hurried: StableMap::default(),
+            overlapped: StableMap::default(),
             sweep: Sweep::default(),
             review: Review::default(),
             controls: Arc::default(),
@@ -315,6 +318,10 @@ impl Reminders {
     fn start(&mut self, row: &RowName, stored: &EntityRow, future: Completing, turn: &mut Turn<'_>) {
         let run = RunRow::watched(&stored.content);
         if run.as_ref().and_then(RunRow::cut_at).is_some_and(|time| time <= turn.now) {
+            // The handler has answered, so the undos need not wait for the delay of a crash.
+            if let Some(before) = self.firings.get(row).and_then(|firing| firing.unmarked) {
+                turn.unmark(row.clone(), stored.number, before);
+            }
             return self.end(row, Some(stored));
         }
 
@@ -363,7 +370,9 @@ impl Reminders {
                 self.put_back(waiting);
                 break;
             }
-            if self.is_of_paused_flow(&row, &stored) {
+            // An earlier leader may have tried what was due when the runner started.
+            let was_tried = timing.lost > 0 || timing.due + turn.uptime <= turn.now;
+            if self.holds_undo_back(&row, &stored, was_tried, turn) || self.is_of_paused_flow(&row, &stored) {
                 continue;
             }
             // A review has made the row due. Or it was delayed or retried, and the time of the cluster has gone back.
@@ -402,8 +411,7 @@ impl Reminders {
                 break;
             }
             let mut firing = Firing::new(number);
-            // An earlier leader may have tried what was due when the runner started.
-            if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
+            if was_tried {
                 let latest = deadline_after(RunRow::watched(&stored.content).as_ref(), turn.now);
                 firing.marked = turn.mark(row.clone(), stored.number, timing, latest);
                 firing.phase = Phase::Marking;

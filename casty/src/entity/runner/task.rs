@@ -103,7 +103,7 @@ impl Task {
         let mut leaders = self.parts.router.watch_leaders();
         let mut events = vec![Event::Steer(self.parts.course, None)];
         let kept = self.parts.carrier.kept.take(self.parts.group.id());
-        events.extend(kept.into_iter().map(|kept| Event::Input(Input::Resumed(kept))));
+        events.extend(kept.into_iter().map(|kept| Event::Input(Input::Resumed(Box::new(kept)))));
         let mut programs = self.parts.types.programs().watch();
         let mut learned = self.parts.types.learned();
         let mut steering = self.parts.types.steering().watch();

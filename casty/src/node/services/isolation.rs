@@ -49,7 +49,7 @@ async fn find_cause(core: &Core, polls: &Polls) -> Option<&'static str> {
         return None;
     }
     let topology = core.topology()?;
-    let holders: BTreeSet<NodeKey> = topology.placements().iter().flat_map(|(_, at)| at.holders()).collect_tree();
+    let holders: BTreeSet<NodeKey> = topology.placements().values().flat_map(|at| at.holders()).collect_tree();
     if holders.len() < NODES_MIN {
         return None;
     }

@@ -3,12 +3,13 @@
 use std::io;
 
 use super::{Firing, Phase, Reminders};
+use crate::base::StableMap;
 use crate::entity::orders::{Mark, SurvivedTry};
 use crate::entity::runner::carrier::Progress;
 use crate::entity::runner::leftovers::{KeptCall, Leftovers};
 use crate::entity::runner::turn::{Completion, Turn};
-use crate::entity::table::{RowName, Timing};
-use crate::ledger::RunRow;
+use crate::entity::table::{EntityRow, RowName, Timing};
+use crate::ledger::{Kind, RunRow};
 
 impl Reminders {
     /// Gives up the calls that no carrier has, and lists the marks that this runner could not take back.
@@ -75,6 +76,43 @@ impl Reminders {
             turn.unmark(row, survived.number, survived.unmarked);
         }
         Ok(())
+    }
+
+    /// Delays the undos of a run while a former leader may still keep a try of it running. That try could otherwise take effect after
+    /// its undo. Returns whether the row has to wait.
+    pub(super) fn holds_undo_back(
+        &mut self,
+        row: &RowName,
+        stored: &EntityRow,
+        was_tried: bool,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        // A former leader keeps its calls for half a lease, and may have lost its majority a little after this runner began.
+        let overlap_ends = self.lease / 5 * 3;
+        if turn.uptime >= overlap_ends {
+            self.overlapped = StableMap::default();
+            return false;
+        }
+
+        let is_overlapped = self.overlapped.contains_key(row);
+        if !is_overlapped && !was_tried {
+            return false;
+        }
+        let Ok(Some(run)) = RunRow::of(&stored.content) else { return false };
+        if run.undoing().is_none() {
+            if run.waits_for() == Some(Kind::Attempt) {
+                self.overlapped.insert(row.clone(), ());
+            }
+            return false;
+        }
+
+        if is_overlapped {
+            // The next leader keeps the delay too, if the row counts a lost try.
+            let timing = Timing { due: turn.time_of(overlap_ends), lost: stored.timing.lost.max(1), ..stored.timing };
+            turn.shift(row.clone(), stored.number, timing, "a try may still be running on the previous leader");
+            self.offers.remove(row);
+        }
+        is_overlapped
     }
 
     /// Ends the delay that lost tries have given to a run which is now cancelled. It keeps their count, so a crash of the undo

@@ -3,12 +3,13 @@
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
 
-use super::{SECOND, Test, message, name};
+use super::{HOUR, SECOND, Test, message, name, reminder};
+use crate::base::Level;
 use crate::entity::orders::CallEnd;
 use crate::entity::runner::core::Input;
 use crate::entity::runner::leftovers::Leftovers;
 use crate::entity::table::RowName;
-use crate::ledger::Completing;
+use crate::ledger::{Completing, InvocationId, RunRow, samples};
 
 impl Test {
     /// Ends the runner, and drops its calls. Returns the next one, and the reports that it may get.
@@ -24,13 +25,13 @@ impl Test {
 /// Returns a runner that has marked and begun a reminder and a post.
 fn with_marked_tries() -> (Test, [RowName; 2]) {
     let mut test = Test::new();
-    let reminder = name(1, "a", "r");
-    test.remind(&reminder, test.now);
+    let firing = name(1, "a", "r");
+    test.remind(&firing, test.now);
     let post = test.post("target", "a");
 
     test = test.next_leader();
     test.commit();
-    (test, [reminder, post])
+    (test, [firing, post])
 }
 
 #[test]
@@ -97,7 +98,8 @@ fn a_resumed_call_delivers_a_result_that_has_arrived_between_two_runners() {
     answer.send(()).unwrap();
     assert!(test.calls.remove(0).task.run().now_or_never().flatten().is_some());
 
-    let mut test = Test::starting_with(test.table, test.now, test.rows, kept.into_iter().map(Input::Resumed));
+    let mut test =
+        Test::starting_with(test.table, test.now, test.rows, kept.into_iter().map(Box::new).map(Input::Resumed));
     assert!(test.requests.is_empty() && test.moves.is_empty(), "the handler is not run again");
     let end = test.calls.remove(0).task.run().now_or_never().flatten().unwrap();
     assert_eq!(end, CallEnd::Answered(message()));
@@ -114,7 +116,31 @@ fn a_call_is_not_resumed_after_its_reminder_was_removed() {
     let kept = test.core.leave().calls;
     test.remove(&row);
 
-    let next = Test::starting_with(test.table.clone(), test.now, test.rows, kept.into_iter().map(Input::Resumed));
+    let next = Test::starting_with(
+        test.table.clone(),
+        test.now,
+        test.rows,
+        kept.into_iter().map(Box::new).map(Input::Resumed),
+    );
     assert!(next.calls.is_empty());
     assert!(test.is_cancelled());
+}
+
+#[test]
+fn a_try_that_finds_its_run_cancelled_takes_its_mark_back() {
+    let mut test = Test::new();
+    let row = name(1, "a", "m");
+    let run = RunRow::begin(InvocationId::of(&[]), &reminder(test.now), &message(), None, Level::NEWEST);
+    let run = samples::cancelled_in_attempt(run, test.now, test.now + HOUR);
+    test.store(row.clone(), test.now, run.pack());
+
+    test = test.next_leader();
+    test.commit();
+    let number = test.requests[0].number;
+    test.turn([Input::LeftOpen(row, number, Completing::later(std::future::pending().boxed()))]);
+    test.answer(Ok(()));
+    test.commit();
+    test.commit();
+    assert!(test.calls.is_empty());
+    assert_eq!(test.requests.len(), 1, "the run goes on to its undos");
 }
