@@ -11,7 +11,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any
 
-from launcher import Process, free_address, wait_until
+from launcher import TIMEOUT_SECONDS, Process, free_address, wait_until
 
 TOKEN = secrets.token_hex(16)
 
@@ -31,6 +31,12 @@ class Node:
 
     def start(self) -> None:
         self.process = self.cleanup.enter_context(Process(self.command, self.log, env=os.environ | self.settings))
+
+    def stop(self) -> None:
+        """Sends SIGTERM, and waits until the node has shut down."""
+        assert self.process is not None
+        self.process.terminate()
+        assert self.process.wait(TIMEOUT_SECONDS) == 0, f"{self.name} has not shut down gracefully"
 
     def kill(self) -> None:
         """Sends SIGKILL, and waits for the end of the process."""
