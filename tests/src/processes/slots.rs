@@ -12,6 +12,7 @@ use casty::archive::{Archive, Point};
 use futures_util::future::try_join_all;
 
 use super::folder::Folder;
+use super::network::host_name;
 use super::node::{ARCHIVE, Answer, Order, Status, VIOLATIONS};
 use super::{Clock, Disk, HarnessError, Network, Process, sweep};
 use crate::processes::process::end_of;
@@ -129,8 +130,12 @@ impl Processes {
         let mut command = self.network.command(node, &self.setup.program);
         command.args(&self.setup.arguments);
         command.args(["--id", &name(node), "--address", &self.network.address(node)]);
+        // The programs of earlier releases lack this option.
+        if self.network.advertised(node) != self.network.address(node) {
+            command.args(["--advertise", &self.network.advertised(node)]);
+        }
         for seed in (0..self.setup.founders).filter(|seed| *seed != node) {
-            command.args(["--seed", &self.network.address(seed)]);
+            command.args(["--seed", &self.network.advertised(seed)]);
         }
         let numbers = [
             ("--nodes", self.setup.founders as u64),
@@ -166,6 +171,27 @@ impl Processes {
         let process = Process::start(name(node), command, self.log_path(node, incarnation))?;
         self.slots[node] = Slot { process: Some(process), incarnation };
         Ok(())
+    }
+
+    /// Starts a name server on a host that has no node. The nodes that start afterwards know each other only by name.
+    pub async fn serve_names(&mut self, host: usize) -> Result<Process, HarnessError> {
+        self.network.resolve_at(host, self.folder.path())?;
+
+        let mut arguments = vec![self.network.ip(host).to_string()];
+        for node in 0..self.setup.founders {
+            arguments.push(format!("{}={}", host_name(node), self.network.ip(node)));
+        }
+        self.start_beside(host, "serve-names", &arguments).await
+    }
+
+    /// Starts the node program in another role, such as `call-casty`, and waits until it is ready.
+    pub async fn start_beside(&self, host: usize, role: &str, arguments: &[String]) -> Result<Process, HarnessError> {
+        let mut command = self.network.command(host, &self.setup.program);
+        command.arg(role).args(arguments);
+
+        let process = Process::start(role.to_owned(), command, self.folder.path().join(format!("{role}.log")))?;
+        process.ready(LIMIT).await?;
+        Ok(process)
     }
 
     /// Verifies the archive of the stopped cluster, restores a point, and starts the founders on new disks. Returns the

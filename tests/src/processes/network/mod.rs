@@ -1,11 +1,14 @@
 //! The network in which the nodes of a run live.
 
+mod links;
 mod loopback;
 mod namespaces;
 mod partition;
 mod switch;
 
-use std::path::Path;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub use namespaces::unavailable;
@@ -13,16 +16,23 @@ pub use partition::Partition;
 pub use switch::Quality;
 
 use self::namespaces::{Namespaces, Wires};
+use super::slots::name;
 use super::{HarnessError, Run, sweep};
 
 /// The port on which every node listens.
 const PORT: u16 = 7_400;
+
+/// A script that replaces the resolver's settings by those in the folder `$0`, and then runs its arguments.
+const WITH_RESOLVER: &str =
+    r#"for file in resolv.conf nsswitch.conf; do mount --bind "$0/$file" "/etc/$file"; done; exec "$@""#;
 
 /// The network of a run. It gives each node an address and injects faults between nodes. Nodes are numbered from 0.
 #[derive(Debug)]
 pub struct Network {
     run: Run,
     kind: Kind,
+    /// The folder with the resolver's settings, if the nodes know each other by name.
+    resolver: Option<PathBuf>,
 }
 
 #[derive(Debug)]
@@ -34,7 +44,7 @@ enum Kind {
 impl Network {
     /// Creates a network in which every node has its own loopback address. It supports no faults, and has no requirements.
     pub fn loopback() -> Self {
-        Self { run: Run::next(), kind: Kind::Loopback }
+        Self { run: Run::next(), kind: Kind::Loopback, resolver: None }
     }
 
     /// Creates a network in which every node has its own namespace, connected to a common bridge. Needs root and `ip`.
@@ -51,7 +61,7 @@ impl Network {
     fn namespaces(nodes: usize, wires: Wires) -> Result<Self, HarnessError> {
         sweep();
         let run = Run::next();
-        Ok(Self { run, kind: Kind::Namespaces(Namespaces::create(run, nodes, wires)?) })
+        Ok(Self { run, kind: Kind::Namespaces(Namespaces::create(run, nodes, wires)?), resolver: None })
     }
 
     /// Returns the run to which this network belongs.
@@ -61,10 +71,34 @@ impl Network {
 
     /// Returns the address at which a node listens.
     pub fn address(&self, node: usize) -> String {
+        format!("{}:{PORT}", self.ip(node))
+    }
+
+    /// Returns the address that other nodes dial. It has a host name if the run has a name server.
+    pub fn advertised(&self, node: usize) -> String {
+        if self.resolver.is_some() { format!("{}:{PORT}", host_name(node)) } else { self.address(node) }
+    }
+
+    pub(super) fn ip(&self, node: usize) -> Ipv4Addr {
         match &self.kind {
-            Kind::Loopback => format!("{}:{PORT}", loopback::ip(self.run, node)),
-            Kind::Namespaces(_) => format!("{}:{PORT}", namespaces::ip(self.run, node)),
+            Kind::Loopback => loopback::ip(self.run, node),
+            Kind::Namespaces(_) => namespaces::ip(self.run, node),
         }
+    }
+
+    /// Makes the programs that start from now on resolve names only at this host. Their settings are kept in `folder`.
+    pub(super) fn resolve_at(&mut self, host: usize, folder: &Path) -> Result<(), HarnessError> {
+        if matches!(self.kind, Kind::Loopback) {
+            return Err(no_such_fault("a loopback network", "have a name server", "Network::bridged"));
+        }
+
+        let server = format!("nameserver {}\n", self.ip(host));
+        for (file, text) in [("resolv.conf", server.as_str()), ("nsswitch.conf", "hosts: dns\n")] {
+            let path = folder.join(file);
+            fs::write(&path, text).map_err(|source| HarnessError::File { action: "write", path, source })?;
+        }
+        self.resolver = Some(folder.to_owned());
+        Ok(())
     }
 
     /// Returns a command that runs a program in the namespace of a node.
@@ -74,7 +108,12 @@ impl Network {
             Kind::Namespaces(_) => {
                 // `ip` replaces itself with the program, so the process id stays the same.
                 let mut command = Command::new("ip");
-                command.args(["netns", "exec", &self.run.namespace(node)]).arg(program);
+                command.args(["netns", "exec", &self.run.namespace(node)]);
+                if let Some(folder) = &self.resolver {
+                    // `ip` gives each program its own mounts, so the machine's files stay as they are.
+                    command.args(["sh", "-ec", WITH_RESOLVER]).arg(folder);
+                }
+                command.arg(program);
                 command
             }
         }
@@ -118,6 +157,11 @@ impl Network {
     pub fn can_delay(&self) -> bool {
         matches!(&self.kind, Kind::Namespaces(namespaces) if namespaces.is_switched())
     }
+}
+
+/// Returns the host name of a node.
+pub(super) fn host_name(node: usize) -> String {
+    format!("{}.casty.test", name(node))
 }
 
 fn no_such_fault(network: &'static str, fault: &'static str, instead: &'static str) -> HarnessError {

@@ -16,7 +16,7 @@ use crate::processes::command::{ip_batch, run as run_program};
 /// The device that connects the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wires {
-    /// A bridge of the kernel. It supports neither delay nor loss.
+    /// A bridge of the kernel. It cannot delay frames.
     Bridge,
     /// A process that carries, delays and loses frames.
     Switch,
@@ -145,7 +145,7 @@ pub(super) fn ip(run: Run, node: usize) -> Ipv4Addr {
 }
 
 /// The name of a node's device in its namespace.
-const DEVICE: &str = "eth0";
+pub(super) const DEVICE: &str = "eth0";
 
 /// Returns the hardware address of a node. It is locally administered, and its last byte is the node's number.
 fn mac(node: usize) -> String {

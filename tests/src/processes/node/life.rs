@@ -21,12 +21,18 @@ const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
 /// The log filter that is used if `RUST_LOG` is not set.
 const LOGGED: &str = "info,openraft=error";
 
-/// Runs a node until it is told to stop, or its standard input ends.
-pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
+/// Ties the life of this process to the harness, and starts its log.
+pub(super) fn prepare_process() -> Result<(), BoxError> {
     // A paused process would not notice that its standard input is closed.
     set_parent_process_death_signal(Some(Signal::KILL))?;
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOGGED));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
+    Ok(())
+}
+
+/// Runs a node until it is told to stop, or its standard input ends.
+pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
+    prepare_process()?;
     let mut orders = orders();
     let maps_and_flows = maps_and_flows(options)?;
     let config = match options.rollout {

@@ -2,22 +2,30 @@
 //!
 //! The program writes to its standard output when the node is ready, and the answer to each order. It ends when its standard
 //! input is closed, so it does not outlive the harness.
+//!
+//! The same program is also the caller and the name server beside a cluster.
 
 mod broken;
+mod caller;
+mod etcd;
 mod life;
 mod load;
+mod logbook;
+mod name_server;
 mod options;
 mod orders;
 mod payments;
 mod probe;
 mod protocol;
+mod roles;
 mod words;
 
+pub use caller::{CallerOrder, LARGE_BYTES};
 pub use life::run;
 pub use options::{Options, Shared};
 pub(super) use payments::ARCHIVE;
 pub use payments::PaymentOrder;
-pub use protocol::{Answer, Numbered, Order, Said, Status};
+pub use protocol::{Answer, Numbered, Order, ReplicaProgress, Said, Status};
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -28,6 +36,8 @@ use casty::cluster::Node;
 use clap::Parser;
 use futures_util::future::BoxFuture;
 
+use self::roles::SideRole;
+
 /// The extension of the file beside a history, in which each line is a violation as a JSON string.
 pub(super) const VIOLATIONS: &str = "violations";
 
@@ -36,12 +46,17 @@ pub type Declare = fn(Arc<Node>) -> BoxFuture<'static, Result<(), BoxError>>;
 
 /// Runs the node program with the arguments of a command line, the program's name first.
 pub fn main(arguments: impl IntoIterator<Item = OsString>, declare: Declare) -> ExitCode {
-    let options = Options::parse_from(arguments);
+    let arguments = Vec::from_iter(arguments);
     let runtime = match tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return failed(&error),
     };
-    match runtime.block_on(run(&options, declare)) {
+
+    let result = match SideRole::try_parse_from(&arguments) {
+        Ok(role) => runtime.block_on(role.play()),
+        Err(_) => runtime.block_on(run(&Options::parse_from(arguments), declare)),
+    };
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(error.as_ref()),
     }

@@ -23,6 +23,9 @@ pub struct Options {
     /// The address on which the node listens, and at which others reach it.
     #[arg(long)]
     pub address: String,
+    /// The address at which others reach the node, if it differs from `address`.
+    #[arg(long)]
+    pub advertise: Option<String>,
     /// The options that are the same for all nodes of the run.
     #[command(flatten)]
     pub shared: Shared,
@@ -56,6 +59,12 @@ pub struct Options {
     /// Never bootstrap a cluster.
     #[arg(long)]
     pub join_only: bool,
+    /// Keep logbooks for a caller, instead of running the workload.
+    #[arg(long)]
+    pub logbooks: bool,
+    /// The id of a node that avoids leading.
+    #[arg(long)]
+    pub follower: Option<String>,
 }
 
 /// The options that are the same for all nodes of a run.
@@ -115,6 +124,11 @@ impl Options {
             Some(folder) => Payments::configure(config, folder),
             None => config,
         };
+        let config = match &self.advertise {
+            Some(address) => config.advertise(address),
+            None => config,
+        };
+        let config = if self.follower.as_ref() == Some(&self.id) { config.avoid_leading() } else { config };
         let config = if self.join_only { config.join_only() } else { config };
         // A cluster of one node is started without seeds.
         if *nodes > 1 { config.seeds(seeds) } else { config }

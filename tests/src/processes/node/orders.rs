@@ -9,9 +9,10 @@ use tokio::task::AbortHandle;
 
 use super::broken::fail_syncs;
 use super::load::Load;
+use super::logbook::{LOGBOOK, Logbook};
 use super::payments::Payments;
 use super::probe::Probe;
-use super::{Answer, Options, Order, Status};
+use super::{Answer, Options, Order, ReplicaProgress, Status};
 use crate::bank::{Account, Deposit, GetBalance};
 
 /// With this variable in its environment, a node does not start the entity types of the workload.
@@ -30,7 +31,7 @@ pub(super) struct OrderHandler {
 /// The entity types and the clients, which exist once the node is ready.
 struct Types {
     accounts: Entities<Account>,
-    /// `None` if [`NO_WORKLOAD`] is set.
+    /// `None` if [`NO_WORKLOAD`] is set, or the node keeps logbooks.
     load: Option<Load>,
     /// `None` unless the node has the option `--outside`.
     payments: Option<Payments>,
@@ -62,7 +63,10 @@ impl OrderHandler {
     /// Starts the entity types.
     pub(super) async fn declare(&self) -> Result<(), BoxError> {
         let accounts = self.node.entities::<Account>("account").start().await?;
-        let has_workload = std::env::var_os(NO_WORKLOAD).is_none();
+        if self.options.logbooks {
+            self.node.entities::<Logbook>(LOGBOOK).start().await?;
+        }
+        let has_workload = std::env::var_os(NO_WORKLOAD).is_none() && !self.options.logbooks;
         let load = if has_workload {
             Some(Load::prepare(&self.options, &self.node, &self.maps_and_flows).await?)
         } else {
@@ -85,6 +89,8 @@ impl OrderHandler {
     pub(super) async fn handle(&self, order: Order) -> Result<Answer, BoxError> {
         Ok(match order {
             Order::Status => Answer::Status(self.status()),
+            Order::Replicas => Answer::Replicas(self.replicas()),
+            Order::Caller(_) => return Err("a node is no caller".into()),
             Order::Deposit { account, amount } => {
                 Answer::Balance(self.types()?.accounts.entity(account).deposit(Deposit { amount }).await?)
             }
@@ -128,6 +134,22 @@ impl OrderHandler {
 
     fn types(&self) -> Result<&Types, BoxError> {
         self.types.get().ok_or_else(|| "the node is not ready; wait for `Ready`".into())
+    }
+
+    fn replicas(&self) -> Vec<ReplicaProgress> {
+        let mut leaders = self.node.leaders();
+        leaders.push((GroupId::META, self.node.leader_id()));
+
+        let mut replicas = Vec::new();
+        for (group, status) in self.node.groups() {
+            replicas.push(ReplicaProgress {
+                group: group.0,
+                term: status.leader.map_or(0, |leader| leader.term),
+                applied: status.applied.unwrap_or(0),
+                is_leader: leaders.contains(&(group, Some(self.node.id()))),
+            });
+        }
+        replicas
     }
 
     fn status(&self) -> Status {

@@ -6,13 +6,17 @@ use casty::archive::Point;
 use casty::testkit::workload::Notes;
 use serde::{Deserialize, Serialize};
 
-use super::PaymentOrder;
+use super::{CallerOrder, PaymentOrder};
 
 /// An order of the harness to a node.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Order {
     /// Asks for the node's view of the cluster. The answer is [`Answer::Status`].
     Status,
+    /// Asks for the progress of the node's replicas. The answer is [`Answer::Replicas`].
+    Replicas,
+    /// Makes a call. Only a caller carries this out.
+    Caller(CallerOrder),
     /// Deposits money into an account. The answer is [`Answer::Balance`].
     Deposit {
         /// The account.
@@ -70,6 +74,10 @@ pub enum Answer {
     Done,
     /// The node's view of the cluster.
     Status(Status),
+    /// The progress of each replica of a node.
+    Replicas(Vec<ReplicaProgress>),
+    /// The numbers in a logbook.
+    Numbers(Vec<u64>),
     /// The balance of an account.
     Balance(u64),
     /// The time until the echo of a ping arrived.
@@ -111,6 +119,19 @@ pub struct Status {
     pub settled: bool,
     /// The smallest number of replicas of any data group, or 0 if the node knows of no data groups.
     pub fewest: usize,
+}
+
+/// The progress of one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaProgress {
+    /// The number of its group.
+    pub group: u16,
+    /// The term of the leader that it knows, or 0.
+    pub term: u64,
+    /// The index of the last entry that it has applied, or 0.
+    pub applied: u64,
+    /// Whether it leads the group.
+    pub is_leader: bool,
 }
 
 /// A numbered order, or the answer to the order with this number.
