@@ -1,9 +1,10 @@
 //! Tests the harness for real processes: its faults have an effect, everything else keeps working, and nothing is left
-//! over. `chaos` tests casty with this harness.
+//! over. `chaos` and `bad_networks` test casty with this harness.
 
 #![cfg(test)]
 #![cfg(target_os = "linux")]
 
+mod bad_networks;
 mod chaos;
 mod cleanup;
 mod faults;
