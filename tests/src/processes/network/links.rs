@@ -43,6 +43,12 @@ impl Network {
         run("tc", &["-batch", "-"], &format!("qdisc replace dev {} {queue}\n", self.run.device(node))).map(drop)
     }
 
+    /// Ends the [limit](Self::narrow) of a node's link.
+    pub fn widen(&mut self, node: usize) -> Result<(), HarnessError> {
+        self.run_at(node, &format!("tc qdisc delete dev {DEVICE} root"), "")?;
+        run("tc", &["qdisc", "delete", "dev", &self.run.device(node), "root"], "").map(drop)
+    }
+
     /// Returns how many bytes a node has sent, including the headers of Ethernet, IP and TCP.
     pub fn bytes_sent(&self, node: usize) -> Result<u64, HarnessError> {
         let command = format!("cat /sys/class/net/{DEVICE}/statistics/tx_bytes");

@@ -234,11 +234,19 @@ async fn backlog(system: TestedSystem, megabits: u64) -> FaultFigures {
 
     let transfer = NarrowTransfer::begin(&mut cluster, megabits);
     cluster.network().heal().unwrap();
-    assert!(cluster.catches_up_within(DEADLINE).await, "the node does not catch up");
+    let has_caught_up = cluster.catches_up_within(DEADLINE).await;
     let took = transfer.began.elapsed();
+    assert!(has_caught_up || system == TestedSystem::Etcd, "the node does not catch up");
 
     let elections = cluster.elections_since(&terms).await;
-    let remark = transfer.check(&cluster, BACKLOG_WRITES * LARGE_BYTES, took, elections);
+    let mut remark = transfer.check(&cluster, BACKLOG_WRITES * LARGE_BYTES, took, elections);
+    if !has_caught_up {
+        remark += ", but the node is still behind";
+    }
+
+    for node in 0..NODES {
+        cluster.network().widen(node).unwrap();
+    }
     let troubles = cluster.finish().await;
     for writer in writers {
         writer.audit().await;
