@@ -163,6 +163,10 @@ impl Membership {
         let mut changed = false;
         while let Some(notification) = self.requests.to_notify() {
             changed |= self.is_change(&notification);
+            if matches!(notification, OwnedNotification::Rejoin(_)) {
+                // Nodes that rejoin at the same moment ignore each other's news, which are addressed to their old identities.
+                self.announce_at = self.announce_at.min(now + self.mesh.timings.gossip_every);
+            }
         }
         if changed {
             self.publish();

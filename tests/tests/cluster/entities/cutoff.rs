@@ -138,7 +138,7 @@ async fn only_a_node_without_a_majority_is_cut_off_and_it_keeps_serving() {
     assert!(cluster.node(isolated).is_serving() && cluster.node(isolated).monitor().is_alive());
 
     cluster.network.heal();
-    eventually(DEADLINE, "the node returns", || cut_off(&cluster).is_empty()).await;
+    eventually(FAILS_WITHIN, "the node returns", || cut_off(&cluster).is_empty()).await;
 }
 
 #[tokio::test(start_paused = true)]
