@@ -1,16 +1,19 @@
 //! Limits the bytes that are in flight on a connection.
 //!
 //! TCP fills the buffer of the narrowest link on its way, and the heartbeats of other connections then wait behind that data. So the
-//! writer puts *marks* between its frames, and the receiver echoes them. The window grows while the echoes are as quick as on an
-//! empty link, and shrinks when they take more than [`QUEUE_DELAY_MAX`] longer.
+//! writer puts *marks* between its frames, and the receiver echoes them. The window grows while the echoes are quick, and
+//! shrinks when they take longer than [`ROUND_TRIP_MAX`], or than the way itself and [`OWN_DELAY_MAX`].
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The delay that the bytes of a connection may add to the other connections on its link.
-const QUEUE_DELAY_MAX: Duration = Duration::from_millis(30);
+/// A round trip of this length delays no heartbeat too much. Jitter looks like a queue, so a lower value would throttle fast links.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(120);
+
+/// The delay that one connection may add to a round trip that is long without it.
+const OWN_DELAY_MAX: Duration = Duration::from_millis(30);
 
 /// The size of a window that is new or unused. Four of them delay a link of 5 Mbit/s by a tenth of a second.
 const FIRST_WINDOW_BYTES: usize = 16 << 10;
@@ -134,11 +137,12 @@ impl SendWindow {
         self.is_draining &= !self.marks.is_empty();
         self.shortest[0] = self.shortest[0].min(self.latest);
 
-        self.is_starting &= self.queue_delay() < QUEUE_DELAY_MAX / 2;
-        let wanted = self.latest - self.queue_delay() + QUEUE_DELAY_MAX;
-        // The window changes by this factor in one round trip.
-        let factor = if self.is_starting { 2.0 } else { wanted.div_duration_f64(self.latest) };
-        let factor = factor.clamp(0.5, 2.0);
+        let without_own_bytes = self.shortest[0].min(self.shortest[1]);
+        let wanted = ROUND_TRIP_MAX.max(without_own_bytes + OWN_DELAY_MAX);
+        self.is_starting &= self.latest < without_own_bytes + OWN_DELAY_MAX / 2;
+        // The window changes by this factor in one round trip. It grows with care, because an echo tells of the queue late.
+        let ratio = wanted.div_duration_f64(self.latest);
+        let factor = if self.is_starting { 2.0 } else { ratio.min(ratio.sqrt()).clamp(0.5, 2.0) };
         if factor < 1.0 || has_backlog {
             let size = self.size as f64 + bytes as f64 * (factor - 1.0);
             self.size = (size as usize).clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX);
@@ -151,11 +155,6 @@ impl SendWindow {
         !self.has_room() && self.marks.front().is_some_and(overdue)
     }
 
-    /// Returns how much longer the latest round trip has taken than one on the empty link.
-    fn queue_delay(&self) -> Duration {
-        self.latest.saturating_sub(self.shortest[0].min(self.shortest[1]))
-    }
-
     fn in_flight(&self) -> usize {
         (self.sent - self.confirmed) as usize
     }
@@ -164,6 +163,7 @@ impl SendWindow {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::stable_hash_parts;
 
     const MEGABIT: f64 = 125_000.0;
 
@@ -172,6 +172,8 @@ mod tests {
         windows: Vec<SendWindow>,
         bytes_a_second: f64,
         round_trip: Duration,
+        /// An echo takes up to this much longer, and holds the later ones back.
+        jitter: Duration,
         now: Instant,
         /// When the buffer of the link is empty.
         free_at: Instant,
@@ -186,6 +188,7 @@ mod tests {
                 windows: Vec::new(),
                 bytes_a_second: megabits * MEGABIT,
                 round_trip: Duration::from_millis(round_trip_ms),
+                jitter: Duration::ZERO,
                 now,
                 free_at: now,
                 echoes: VecDeque::new(),
@@ -213,7 +216,10 @@ mod tests {
                         sent += bytes;
                         self.free_at = self.free_at.max(self.now);
                         self.free_at += Duration::from_secs_f64(bytes as f64 / self.bytes_a_second);
-                        self.echoes.push_back((self.free_at + self.round_trip, connection, window.mark(self.now)));
+                        let number = window.mark(self.now);
+                        let luck = (stable_hash_parts(&[&number.to_le_bytes()]) % 100) as u32;
+                        let echoed_at = self.free_at + self.round_trip + self.jitter * luck / 100;
+                        self.echoes.push_back((echoed_at, connection, number));
                     }
                 }
                 longest = longest.max(self.free_at.saturating_duration_since(self.now));
@@ -250,6 +256,19 @@ mod tests {
 
         let (used, longest) = link.run(30);
         assert!(used > 0.9 && longest < Duration::from_millis(200), "{used}, {longest:?}");
+    }
+
+    #[test]
+    fn jitter_does_not_throttle_a_fast_link() {
+        for (round_trip_ms, jitter_ms) in [(10, 80), (60, 50), (150, 25)] {
+            let mut link = SharedLink::new(100.0, round_trip_ms);
+            link.jitter = Duration::from_millis(jitter_ms);
+            link.add_connection();
+            link.run(10);
+
+            let (used, _) = link.run(30);
+            assert!(used > 0.5, "{round_trip_ms} ms: {used}");
+        }
     }
 
     #[test]

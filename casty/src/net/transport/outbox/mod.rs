@@ -334,11 +334,9 @@ impl Outbox {
 
     pub(in crate::net) fn load(&self) -> LinkLoad {
         let queue = self.lock();
-        let is_full = match &queue.window {
-            Some(window) => !window.has_room() && !queue.queues.is_empty(),
-            // Without a window, frames pile up only while the writer waits for the socket.
-            None => queue.queues.iter().map(FrameQueue::bytes).sum::<usize>() > BATCH_BYTES,
-        };
+        let waiting: usize = queue.queues.iter().map(FrameQueue::bytes).sum();
+        // More than one batch piles up only while the writer waits for the socket.
+        let is_full = waiting > BATCH_BYTES || waiting > 0 && !queue.has_window_room();
         LinkLoad { is_full, sent_bytes: queue.taken_bytes }
     }
 
