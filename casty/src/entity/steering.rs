@@ -8,6 +8,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::controls::{Controls, Rank, Stage};
 use crate::base::{GroupId, NodeKey, SmallMap};
@@ -47,8 +48,10 @@ struct Known {
 
 struct Peer {
     announced: AnnouncedBuild,
-    /// A peer may return with another build. Its controls count also without a link.
-    is_linked: bool,
+    /// Since when it has had no link. It may return with another build, but its controls still count.
+    unlinked_at: Option<Instant>,
+    /// When it last returned with another process.
+    restarted_at: Option<Instant>,
 }
 
 impl Known {
@@ -56,7 +59,7 @@ impl Known {
         if self.me == Some(node) {
             return Some(&self.own);
         }
-        self.peers.get(&node).filter(|peer| peer.is_linked).map(|peer| &peer.announced)
+        self.peers.get(&node).filter(|peer| peer.unlinked_at.is_none()).map(|peer| &peer.announced)
     }
 
     fn copies(&self) -> impl Iterator<Item = &AnnouncedBuild> {
@@ -83,18 +86,24 @@ impl Steering {
     }
 
     pub(crate) fn hear(&self, peer: NodeKey, announced: AnnouncedBuild) {
-        self.change(|known| _ = known.peers.insert(peer, Peer { announced, is_linked: true }));
+        self.change(|known| {
+            let restarted_at = match known.peers.get(&peer) {
+                Some(earlier) if earlier.announced.process != announced.process => Some(Instant::now()),
+                earlier => earlier.and_then(|earlier| earlier.restarted_at),
+            };
+            known.peers.insert(peer, Peer { announced, unlinked_at: None, restarted_at });
+        });
     }
 
     pub(crate) fn link_down(&self, peer: NodeKey) {
         if let Some(peer) = self.known.write().peers.get_mut(&peer) {
-            peer.is_linked = false;
+            peer.unlinked_at = Some(Instant::now());
         }
     }
 
     /// Forgets the peers without a link that are no longer in the cluster.
     pub(crate) fn retain(&self, is_in_cluster: impl Fn(NodeKey) -> bool) {
-        self.change(|known| known.peers.retain(|node, peer| peer.is_linked || is_in_cluster(*node)));
+        self.change(|known| known.peers.retain(|node, peer| peer.unlinked_at.is_none() || is_in_cluster(*node)));
     }
 
     pub(crate) fn set_passed_on(&self, has_passed_on: bool) {
@@ -141,11 +150,9 @@ impl Steering {
         self.known.read().of(node).cloned()
     }
 
-    /// Returns the process of each peer with a link.
-    pub(crate) fn linked_processes(&self) -> Vec<(NodeKey, u64)> {
-        let known = self.known.read();
-        let linked = known.peers.iter().filter(|(_, peer)| peer.is_linked);
-        linked.map(|(node, peer)| (*node, peer.announced.process)).collect()
+    /// Returns whether the process of a peer may have ended since this time.
+    pub(crate) fn may_have_lost_process(&self, since: Instant) -> bool {
+        self.known.read().peers.values().any(|peer| peer.unlinked_at.max(peer.restarted_at) >= Some(since))
     }
 
     pub(crate) fn build_of(&self, node: NodeKey) -> Option<Arc<str>> {
@@ -196,6 +203,24 @@ mod tests {
 
     const ME: NodeKey = NodeKey(1);
     const PEER: NodeKey = NodeKey(2);
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_recent_restart_or_a_missing_link_may_be_a_crash() {
+        let steering = Steering::default();
+        let process = |process| AnnouncedBuild { process, ..AnnouncedBuild::default() };
+        let began = Instant::now();
+        steering.hear(PEER, process(1));
+        steering.link_down(PEER);
+        assert!(steering.may_have_lost_process(began));
+        steering.hear(PEER, process(1));
+        assert!(!steering.may_have_lost_process(began));
+
+        steering.hear(PEER, process(2));
+        steering.hear(PEER, process(2));
+        assert!(steering.may_have_lost_process(began));
+        tokio::time::advance(std::time::Duration::from_secs(1)).await;
+        assert!(!steering.may_have_lost_process(Instant::now()));
+    }
 
     #[test]
     fn a_restarted_node_obeys_the_newest_copy_and_waits_for_one_that_is_not_stale() {

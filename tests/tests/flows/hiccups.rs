@@ -1,5 +1,7 @@
 //! Long attempts whose leader loses its majority without a crash.
 
+use std::time::Duration;
+
 use casty_tests::assistant::*;
 use casty_tests::cluster::{DEADLINE, eventually};
 use futures_util::future::join_all;
@@ -28,11 +30,11 @@ impl Service {
     }
 
     async fn wait_for_tries(&self, id: u64, tries: usize) {
-        eventually(DEADLINE, "the attempt is tried again", || self.model.tries(id).len() >= tries).await;
+        eventually(3 * DEADLINE, "the attempt is tried again", || self.model.tries(id).len() >= tries).await;
     }
 
-    /// Cuts all links until the running try is dropped. Returns whether the next one begins soon after they return.
-    async fn retries_soon_after_outage(&self, id: u64) -> bool {
+    /// Cuts all links until the running try is dropped. Returns whether the next one begins within `patience` after they return.
+    async fn retries_after_outage(&self, id: u64, patience: Duration) -> bool {
         for node in 0..3 {
             self.cluster.isolate(node);
         }
@@ -40,8 +42,7 @@ impl Service {
         let tries = self.model.tries(id).len();
         self.heal().await;
 
-        // A try that was carried is retried after ten seconds.
-        timeout(12 * SECOND, self.wait_for_tries(id, tries + 1)).await.is_ok()
+        timeout(patience, self.wait_for_tries(id, tries + 1)).await.is_ok()
     }
 }
 
@@ -93,7 +94,8 @@ async fn leaders_that_are_cut_off_without_a_crash_do_not_delay_a_run() {
     let run = service.ask(prompt(1, 30)).await;
 
     for outage in 0..8 {
-        assert!(service.retries_soon_after_outage(1).await, "outage {outage} has delayed the run");
+        // A try that was carried is retried after ten seconds.
+        assert!(service.retries_after_outage(1, 12 * SECOND).await, "outage {outage} has delayed the run");
     }
     assert_eq!(service.outcome(1, run).await, Ok(Ok(Text::Whole)));
 }
@@ -103,14 +105,15 @@ async fn a_cancel_does_not_wait_for_the_delay_after_lost_tries() {
     // At this level, nobody reports that a try has crashed no process.
     let service = Service::start_with(3, |config| config.level_max(4)).await;
     let run = service.ask(prompt(1, 500)).await;
-    while service.retries_soon_after_outage(1).await {
+    while service.retries_after_outage(1, 30 * SECOND).await {
         assert!(service.model.tries(1).len() < 8, "lost tries delay the run");
     }
 
     let began = Instant::now();
     service.assistants.cancel("1", run).await.unwrap();
     service.outcome(1, run).await.unwrap_err();
-    assert!(began.elapsed() < SECOND, "{:?}", began.elapsed());
+    // The delay would last another 25 s or more. A leader that has just begun holds the undo back for six.
+    assert!(began.elapsed() < 7 * SECOND, "{:?}", began.elapsed());
     assert_eq!(service.model.undone(1), Some(None));
 }
 

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::carrier::{self, Carrier, Progress};
-use crate::base::{GroupId, Level, NodeKey, SmallMap, deadline, join_all, spawn_boxed_on};
+use crate::base::{GroupId, Level, SmallMap, deadline, join_all, spawn_boxed_on};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::orders::{SURVIVED_TRY, SurvivedTry};
 use crate::entity::scan::shard_for;
@@ -61,8 +61,7 @@ pub(super) struct FormerRunner {
     pub(super) router: Arc<Router>,
     pub(super) carrier: Arc<Carrier>,
     pub(super) types: EntityTypes,
-    /// The processes of the other nodes when its last try began.
-    pub(super) peers: Vec<(NodeKey, u64)>,
+    pub(super) ended_at: Instant,
 }
 
 impl Leftovers {
@@ -167,10 +166,11 @@ impl FormerRunner {
         }
     }
 
-    /// Returns whether each process that a try could have reached still runs. A handler that blocks its thread may yet end this one.
+    /// Returns whether no crash can have cost this node its group. A handler that blocks its thread may yet end this process.
     fn have_all_survived(&self) -> bool {
-        let linked = self.types.steering().linked_processes();
-        self.peers.iter().all(|peer| linked.contains(peer)) && !self.router.env().entities_are_blocked()
+        // A handler may have called another node. The runner has outlasted the earlier failures, and has counted what they cut off.
+        let since = self.ended_at.checked_sub(self.router.patience()).unwrap_or(self.ended_at);
+        !self.types.steering().may_have_lost_process(since) && !self.router.env().entities_are_blocked()
     }
 
     async fn report_try(&self, row: &RowName, survived: &SurvivedTry) {

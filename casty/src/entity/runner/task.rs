@@ -18,7 +18,7 @@ use super::turn::{Completion, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure};
-use crate::base::{GroupId, Home, Level, NodeKey, StableMap, deadline, line, spawn_boxed};
+use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
 use crate::entity::api::handle::EntityPath;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Leading;
@@ -62,8 +62,6 @@ pub(super) struct Task {
     leaders: StableMap<GroupId, LeaderId>,
     /// Dropped when the core has reached its course.
     reached: Option<oneshot::Sender<()>>,
-    /// The processes of the other nodes at the last [mark](Turn::mark), or at the start.
-    peers: Vec<(NodeKey, u64)>,
 }
 
 impl Task {
@@ -84,7 +82,6 @@ impl Task {
         let core = Core::new(&setting, shared.outbox.clone(), &Turn::new(started_at, 0, &parts.table))?;
         shared.reminded.get_or_init(|| core.reminded_types());
         let meters = RunnerMeters::new(router.env().system(), group);
-        let peers = parts.types.steering().linked_processes();
         Ok(Self {
             parts,
             shared,
@@ -95,7 +92,6 @@ impl Task {
             open: Arc::default(),
             leaders: StableMap::default(),
             reached: None,
-            peers,
         })
     }
 
@@ -263,9 +259,6 @@ impl Task {
             loss.entity_type = self.parts.types.name(entity_type).unwrap_or_default();
             self.parts.types.retention().add_loss(entity_type, loss);
         }
-        if turn.has_marked {
-            self.peers = self.parts.types.steering().linked_processes();
-        }
         for request in turn.requests {
             self.submit(request);
         }
@@ -362,7 +355,7 @@ impl Drop for Task {
             router: self.parts.router.clone(),
             carrier: self.parts.carrier.clone(),
             types: self.parts.types.clone(),
-            peers: std::mem::take(&mut self.peers),
+            ended_at: Instant::now(),
         };
         former.leave(self.core.leave());
         self.parts.crowding.set((self.parts.group.id(), self.parts.opening.1), Vec::new());

@@ -54,8 +54,6 @@ pub(super) struct Turn<'a> {
     /// The outcomes that are dropped early, by the tags of their entity type and their flow. The task names the type.
     pub(super) losses: StableMap<(u32, u32), Loss>,
     pub(super) moves: Vec<Move>,
-    /// Whether one of them is a [mark](Self::mark).
-    pub(super) has_marked: bool,
     pub(super) requests: Vec<Request>,
     pub(super) completions: Vec<Completion>,
     pub(super) carried: Vec<Carried>,
@@ -170,7 +168,6 @@ impl<'a> Turn<'a> {
             room: &|| Room::Enough,
             losses: StableMap::default(),
             moves: Vec::new(),
-            has_marked: false,
             requests: Vec::new(),
             completions: Vec::new(),
             carried: Vec::new(),
@@ -212,7 +209,6 @@ impl<'a> Turn<'a> {
         let spread = stable_hash_parts(&[&number.count.to_le_bytes(), &lost.to_le_bytes()]) % (loss_delay(lost) / 2);
         let timing = Timing { due: latest.min(self.now + loss_delay(lost) + spread), failed, lost };
         self.shift(row, number, timing, "the last attempt has not ended, or its node was lost");
-        self.has_marked = true;
         timing
     }
 
