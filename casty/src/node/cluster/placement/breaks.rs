@@ -20,7 +20,7 @@ const SAME_BREAK: Duration = Duration::from_secs(1);
 const REPORTED_BREAKS: u32 = 3;
 
 /// How long the status names such a link after its last break.
-const REPORTED_FOR: Duration = Duration::from_secs(20);
+const REPORTED_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(super) struct LinkBreaks(SmallMap<NodeKey, BreakSeries>);
