@@ -135,7 +135,7 @@ impl Level {
     /// The level that both ends of a connection must read for its send window, and for the pieces of large frames.
     pub(crate) const SEND_WINDOWS: u16 = 5;
 
-    /// The level from which a former leader tells the next one which of its tries have crashed no process.
+    /// The level from which a former leader keeps its tries for a moment, and tells the next one which have crashed no process.
     pub(crate) const SURVIVED_TRIES: u16 = 5;
 
     /// The level from which the address in a message or in a state may name an entity.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use casty::cluster::NodeConfig;
 use casty_tests::assistant::*;
 use casty_tests::cluster::{DEADLINE, eventually};
 use futures_util::future::join_all;
@@ -76,7 +77,16 @@ async fn attempts_continue_if_their_node_leads_again_after_a_pause() {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_stays_cut_off_drops_its_attempt_after_five_seconds() {
-    let service = Service::start(3).await;
+    assert_eq!(seconds_until_a_cut_off_try_ends(|config| config).await, 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_keeps_no_attempt_while_older_nodes_may_return() {
+    assert_eq!(seconds_until_a_cut_off_try_ends(|config| config.level_max(4)).await, 0);
+}
+
+async fn seconds_until_a_cut_off_try_ends(settings: fn(NodeConfig) -> NodeConfig) -> u64 {
+    let service = Service::start_with(3, settings).await;
     service.ask(prompt(1, 60)).await;
 
     let began = Instant::now();
@@ -85,7 +95,7 @@ async fn a_node_that_stays_cut_off_drops_its_attempt_after_five_seconds() {
     assert!(began.elapsed() < 2 * SECOND, "the retry has waited for the old leader");
 
     eventually(DEADLINE, "the first try ends", || service.model.tries(1)[0].ended.is_some()).await;
-    assert_eq!(began.elapsed().as_secs(), 5);
+    (service.model.tries(1)[0].ended.unwrap() - began).as_secs()
 }
 
 #[tokio::test(start_paused = true)]

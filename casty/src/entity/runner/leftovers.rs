@@ -100,8 +100,10 @@ impl FormerRunner {
         if calls.is_empty() && tries.is_empty() {
             return;
         }
+        // A leader of an earlier release reads no reports, and would undo a try that still runs here.
+        let has_level = self.router.level() >= Level::SURVIVED_TRIES;
         let runtime = match Handle::try_current() {
-            Ok(runtime) if !self.node_stops() => runtime,
+            Ok(runtime) if has_level && !self.node_stops() => runtime,
             _ => return self.warn_of_cut_off(&calls),
         };
 
@@ -151,7 +153,7 @@ impl FormerRunner {
     }
 
     async fn report(&self, tries: &[(RowName, SurvivedTry)]) {
-        if tries.is_empty() || self.router.level() < Level::SURVIVED_TRIES {
+        if tries.is_empty() {
             return;
         }
         while !self.have_all_survived() {
