@@ -44,6 +44,8 @@ pub(super) struct Setting {
     pub(super) window: usize,
     /// How long a carried attempt may go without a report before it is retried.
     pub(super) lease: Duration,
+    /// How long the tries of a former leader may still run on another node.
+    pub(super) overlap: Duration,
 }
 
 /// An event for the core.

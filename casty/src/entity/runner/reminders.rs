@@ -51,6 +51,8 @@ pub(super) struct Reminders {
     waiting: BTreeSet<(u64, Vec<u8>)>,
     /// The [lease](Setting::lease) of a carried attempt, in milliseconds.
     lease: u64,
+    /// The uptime at which the [overlap](Setting::overlap) with a former leader ends.
+    overlap_ends: u64,
     /// Each mark is the hash of the previous one. Every runner starts with another value.
     last_mark: u64,
     /// The futures of steps that have just been opened, each with the content of its row. Such a firing needs no handler.
@@ -150,7 +152,7 @@ impl Firing {
 impl Reminders {
     /// Begins with a lane for each type that has reminders in the table. `asked_max` entities may have a firing in its handler.
     pub(super) fn new(setting: &Setting, asked_max: usize, table: &SharedState) -> io::Result<Self> {
-        let &Setting { group, opening, lease, .. } = setting;
+        let &Setting { group, opening, lease, overlap, .. } = setting;
         let mut reminders = Self {
             opening,
             lanes: StableMap::default(),
@@ -162,6 +164,7 @@ impl Reminders {
             asked: Places::new(asked_max),
             waiting: BTreeSet::new(),
             lease: lease.as_millis() as u64,
+            overlap_ends: overlap.as_millis() as u64,
             last_mark: stable_hash_parts(&[&group.0.to_le_bytes(), &opening.0.to_le_bytes(), &opening.1.to_le_bytes()]),
             offers: StableMap::default(),
             hurried: StableMap::default(),

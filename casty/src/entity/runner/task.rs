@@ -69,6 +69,9 @@ impl Task {
         let group = parts.group.id();
         let router = &parts.router;
         let families = router.families().unwrap_or(1);
+        // A former leader may have lost its majority a little after this one was elected.
+        let has_other_voters = parts.group.roster().voters.len() > 1;
+        let overlap = if has_other_voters { (carrier::patience(router) / 5).saturating_mul(6) } else { Duration::ZERO };
         let setting = Setting {
             group,
             families,
@@ -77,6 +80,7 @@ impl Task {
             window: router.settings.window,
             // A carrier that is cut off has dropped its attempt long before that is retried.
             lease: carrier::patience(router).saturating_mul(2),
+            overlap,
         };
         let started_at = millis(router.env().now());
         let core = Core::new(&setting, shared.outbox.clone(), &Turn::new(started_at, 0, &parts.table))?;

@@ -64,7 +64,15 @@ struct Test {
 }
 
 fn setting() -> Setting {
-    Setting { group: GROUP, families: 1, groups: vec![GROUP], opening: (1, 1), window: WINDOW, lease: LEASE }
+    Setting {
+        group: GROUP,
+        families: 1,
+        groups: vec![GROUP],
+        opening: (1, 1),
+        window: WINDOW,
+        lease: LEASE,
+        overlap: Duration::ZERO,
+    }
 }
 
 fn message() -> StoredMessage {

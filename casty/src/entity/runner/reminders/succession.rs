@@ -87,9 +87,7 @@ impl Reminders {
         was_tried: bool,
         turn: &mut Turn<'_>,
     ) -> bool {
-        // A former leader keeps its calls for half a lease, and may have lost its majority a little after this runner began.
-        let overlap_ends = self.lease / 5 * 3;
-        if turn.uptime >= overlap_ends {
+        if turn.uptime >= self.overlap_ends {
             self.overlapped = StableMap::default();
             return false;
         }
@@ -108,7 +106,8 @@ impl Reminders {
 
         if is_overlapped {
             // The next leader keeps the delay too, if the row counts a lost try.
-            let timing = Timing { due: turn.time_of(overlap_ends), lost: stored.timing.lost.max(1), ..stored.timing };
+            let timing =
+                Timing { due: turn.time_of(self.overlap_ends), lost: stored.timing.lost.max(1), ..stored.timing };
             turn.shift(row.clone(), stored.number, timing, "a try may still be running on the previous leader");
             self.offers.remove(row);
         }
