@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{ActorContract, Contract, MessageContract};
+use crate::base::list;
 use crate::codec::Fit;
 use crate::state::{Reader, Schemas};
 
@@ -69,7 +70,10 @@ impl ActorContract {
     ) {
         for (key @ (name, version), before) in &self.messages {
             match later.messages.get(key) {
-                None => add(format!("no longer handles `{name}` of version {version}"), true),
+                None => {
+                    let advice = self.advice_on_rename(key, later, have_schemas).unwrap_or_default();
+                    add(format!("no longer handles `{name}` of version {version}{advice}"), true);
+                }
                 Some(now) if before.fits(now, Fit::Same, have_schemas) => {}
                 Some(now) if before.fits(now, Fit::Exchanges, have_schemas) => {
                     add(format!("`{name}` of version {version} or its reply has other optional fields"), false);
@@ -99,6 +103,31 @@ impl ActorContract {
             (Some(_), None) => add("no longer has state".to_owned(), true),
             (Some(before), Some(now)) => changes_of_state(before, now, have_schemas == [true, true], add),
         }
+    }
+
+    /// Returns how to keep the name of a removed message, if the later actor has a message with a new name and the same types.
+    fn advice_on_rename(&self, removed: &(String, u32), later: &Self, have_schemas: [bool; 2]) -> Option<String> {
+        let before = self.messages.get(removed)?;
+        let is_new_name = |name: &String| self.messages.keys().all(|(known, _)| known != name);
+        let candidates: Vec<_> = later
+            .messages
+            .iter()
+            .filter(|((name, _), now)| is_new_name(name) && before.fits(now, Fit::Same, have_schemas))
+            .map(|((name, _), _)| format!("`{name}`"))
+            .collect();
+        if candidates.is_empty() {
+            return None;
+        }
+
+        let (name, version) = removed;
+        // A `#[message]` may have steps too, but only a `#[flow]` answers with its run.
+        let is_flow = before.steps.is_some() && before.reply_shape.starts_with("RunId");
+        let attribute = if is_flow { "flow" } else { "message" };
+        let version = if *version == 1 { String::new() } else { format!(", version = {version}") };
+        Some(format!(
+            ": if you renamed it to {}, keep its wire name with `#[{attribute}(name = {name:?}{version})]`",
+            list(&candidates, "or")
+        ))
     }
 }
 

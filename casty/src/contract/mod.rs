@@ -10,8 +10,8 @@
 //! ```
 //!
 //! The test fails if the program differs from the file. The error lists the changes, and which of them break
-//! compatibility. With `CASTY_CONTRACT=write`, the test writes the file instead. `casty contract OLD NEW` compares two
-//! files, and also says whether a deploy of each change [can be undone](Contract::verdicts_to).
+//! compatibility. The test also prints whether their deploy [can be undone](Contract::verdicts_to). With
+//! `CASTY_CONTRACT=write`, it writes the file instead. `casty contract OLD NEW` compares two files in the same way.
 //!
 //! A file of an earlier release is compared by its fingerprints, which miss some edits. Write it again.
 //!
@@ -32,6 +32,8 @@ use std::path::Path;
 pub use self::changes::ContractChange;
 pub use self::error::ContractError;
 use self::flows::StepContract;
+#[doc(hidden)]
+pub use self::verdicts::RollbackAnswer;
 pub use self::verdicts::{DeployVerdict, Reversibility};
 use crate::actor::registration::{Registration, Registry};
 use crate::base::{CollectTree, stable_hash_parts};
@@ -168,7 +170,16 @@ pub fn check(path: impl AsRef<Path>) -> Result<(), ContractError> {
         );
     }
     let changes = stored.changes_to(&ours);
-    if changes.is_empty() { Ok(()) } else { Err(ContractError::Differs { path: path.to_owned(), changes }) }
+    if changes.is_empty() {
+        return Ok(());
+    }
+
+    // The error has no place for the verdicts: programs match all of its fields.
+    for verdict in stored.verdicts_to(&ours) {
+        eprintln!("{verdict}");
+    }
+    eprintln!("{}", stored.rollback_from(&ours));
+    Err(ContractError::Differs { path: path.to_owned(), changes })
 }
 
 #[cfg(test)]

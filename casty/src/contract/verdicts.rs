@@ -54,6 +54,26 @@ impl fmt::Display for DeployVerdict {
     }
 }
 
+/// The worst verdict of a deploy, or `None` if a change breaks compatibility. `Display` answers "can I roll back?" in one line.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct RollbackAnswer(pub Option<Reversibility>);
+
+impl fmt::Display for RollbackAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let answer = match self.0 {
+            Some(Reversibility::Reversible) => "Yes, at any time.",
+            Some(Reversibility::UntilUsed) => {
+                "Yes, until a change marked `until used` is used. After that, the work that needs it waits for the new program."
+            }
+            Some(Reversibility::TwoDeploys) => "Only if you split each change marked `two deploys`.",
+            Some(Reversibility::OneWay) => "No. After a change marked `one-way`, going back needs a backup.",
+            None => "No. With a change marked `breaks`, the deploy itself is not safe.",
+        };
+        write!(f, "Can I roll back? {answer}")
+    }
+}
+
 impl Contract {
     /// Returns for each edit from this contract to a `later` one whether its deploy can be undone.
     ///
@@ -77,6 +97,19 @@ impl Contract {
             }
         }
         verdicts
+    }
+
+    /// Sums up the changes and the verdicts from this contract to a `later` one.
+    #[doc(hidden)]
+    pub fn rollback_from(&self, later: &Self) -> RollbackAnswer {
+        if self.changes_to(later).iter().any(|change| change.breaks) {
+            return RollbackAnswer(None);
+        }
+
+        let verdicts = self.verdicts_to(later);
+        let worst_first = [Reversibility::OneWay, Reversibility::TwoDeploys, Reversibility::UntilUsed];
+        let worst = worst_first.into_iter().find(|kind| verdicts.iter().any(|verdict| verdict.reversibility == *kind));
+        RollbackAnswer(Some(worst.unwrap_or(Reversibility::Reversible)))
     }
 }
 

@@ -27,13 +27,15 @@ fn stdout(output: &Output) -> String {
 #[test]
 fn compatible_changes_are_listed_and_the_command_succeeds() {
     let same = compare("same", OLD, OLD);
-    assert!(same.status.success() && stdout(&same) == "the contracts are the same\n", "{same:?}");
+    assert!(same.status.success(), "{same:?}");
+    assert_eq!(stdout(&same), "the contracts are the same\nCan I roll back? Yes, at any time.\n");
     let more = compare("more", OLD, &format!("{OLD}  message bank.Close 1 00000000000000ab Close -> ()\n"));
     assert!(more.status.success(), "{more:?}");
     assert_eq!(
         stdout(&more),
         "fits   bank.Account: now handles `bank.Close` of version 1\n\
-         reversible   bank.Account: it now handles `bank.Close` of version 1. After a rollback, stored messages of this kind wait.\n"
+         reversible   bank.Account: it now handles `bank.Close` of version 1. After a rollback, stored messages of this kind wait.\n\
+         Can I roll back? Yes, at any time.\n"
     );
 }
 
@@ -64,5 +66,53 @@ fn json_has_the_changes_and_keeps_the_exit_code() {
     assert_eq!(report["changes"][0]["what"], "now handles `bank.Close` of version 1");
     assert_eq!(report["verdicts"][0]["reversibility"], "reversible");
     assert_eq!(report["breaks"], false);
-    assert_eq!(compare("broken", 1)["breaks"], true);
+    assert_eq!(report["rollback"], "reversible");
+    let broken = compare("broken", 1);
+    assert!(broken["breaks"] == true && broken["rollback"].is_null(), "{broken}");
+}
+
+#[test]
+fn the_last_line_answers_for_the_worst_change() {
+    let card = |messages: &str, state: &str| {
+        format!("format 2\nactor Card\n  message Pay 1 00000000000000aa Pay -> unit\n{messages}  state {state}\n")
+    };
+    let old = card("", "1\n    field tier 00000000000000b0 Tier[Basic]");
+    let answer =
+        |messages, state| stdout(&compare("worst", &old, &card(messages, state))).lines().last().unwrap().to_owned();
+    let handler = "  message Close 1 00000000000000ab Close -> unit\n";
+    let version = "  message Pay 2 00000000000000ac Pay{cents:u8} -> unit\n";
+    let variant = "2\n    field tier 00000000000000b1 Tier[Basic,Gold]\n    back_to 1";
+
+    for (messages, state, expected) in [
+        (handler, variant, "Yes, until a change marked `until used` is used."),
+        (version, variant, "Only if you split each change marked `two deploys`."),
+        (version, "2\n    field tier 00000000000000b1 Tier[Basic,Gold]", "No. After a change marked `one-way`"),
+        (handler, "1\n    field tier 00000000000000b2 u8", "No. With a change marked `breaks`"),
+    ] {
+        let answer = answer(messages, state);
+        assert!(answer.starts_with(&format!("Can I roll back? {expected}")), "{answer}");
+    }
+}
+
+#[test]
+fn a_renamed_handler_is_told_the_attribute_that_keeps_its_name() {
+    let first_line = |old: &str, new: &str| {
+        let [old, new] = [old, new].map(|message| format!("format 2\nactor Player\n  message {message}\n"));
+        stdout(&compare("renamed", &old, &new)).lines().next().unwrap().to_owned()
+    };
+    let daily = "game::Daily 1 00000000000000aa Daily{coins:u64} -> u64";
+    let reward = "game::Reward 1 00000000000000ab Reward{coins:u64} -> u64";
+    assert_eq!(
+        first_line(daily, reward),
+        "breaks Player: no longer handles `game::Daily` of version 1: if you renamed it to `game::Reward`, keep its wire name \
+         with `#[message(name = \"game::Daily\")]`"
+    );
+
+    let flow = |name| format!("{name} 2 00000000000000aa {name} -> RunId(u32,u64,u32)\n    flow {name} 2");
+    let renamed = first_line(&flow("Pay"), &flow("Settle"));
+    assert!(renamed.ends_with("`#[flow(name = \"Pay\", version = 2)]`"), "{renamed}");
+
+    for unrelated in [reward.replace("coins:u64", "item:text"), daily.replace(" 1 ", " 2 ")] {
+        assert_eq!(first_line(daily, &unrelated), "breaks Player: no longer handles `game::Daily` of version 1");
+    }
 }

@@ -37,12 +37,14 @@ fn compare(options: &Options) -> Result<ExitCode, ContractError> {
     let changes = old.changes_to(&new);
     let verdicts = old.verdicts_to(&new);
     let breaks = changes.iter().any(|change| change.breaks);
-    let is_reversible = verdicts.iter().all(|verdict| verdict.reversibility == Reversibility::Reversible);
+    let rollback = old.rollback_from(&new);
+    let is_reversible = rollback.0 == Some(Reversibility::Reversible);
 
     if options.json {
         let changes: Value = changes.iter().map(change_json).collect();
         let verdicts: Value = verdicts.iter().map(verdict_json).collect();
-        say_json(&json!({ "breaks": breaks, "changes": changes, "verdicts": verdicts }));
+        let rollback = rollback.0.map(|worst| worst.to_string());
+        say_json(&json!({ "breaks": breaks, "changes": changes, "verdicts": verdicts, "rollback": rollback }));
     } else {
         changes.iter().for_each(say);
         verdicts.iter().for_each(say);
@@ -58,6 +60,10 @@ fn compare(options: &Options) -> Result<ExitCode, ContractError> {
         ));
     }
     new.unknown_parts().iter().for_each(|unknown| note(format_args!("note: {}", line(unknown))));
+
+    if !options.json {
+        say(rollback);
+    }
     Ok(ExitCode::from(u8::from(breaks || options.reversible && !is_reversible)))
 }
 
