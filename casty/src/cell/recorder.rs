@@ -244,6 +244,9 @@ impl Recorder<'_> {
         if self.instance.ledger().has_own() {
             // A reminder or a post may depend on the state.
             stores = Stores::Revealed;
+            if self.instance.ledger().fires_cancellable_with() {
+                self.tell_first_store_from_change(&events);
+            }
         }
         // Recording the state cannot be undone, so all that may fail comes first.
         let fate = self.instance.existence().fate();
@@ -332,6 +335,14 @@ impl Recorder<'_> {
             return Ok(0);
         }
         Ok(self.instance.ledger().seal_wakes(self.shared.env.now())?)
+    }
+
+    /// Tells the ledger if the next record stores the state although no step of a flow has changed it.
+    fn tell_first_store_from_change(&mut self, events: &EmittedEvents) {
+        let state = &self.records.state;
+        if !state.is_stored() && !state.is_changed(events, |saver| self.instance.save(saver)) {
+            self.instance.ledger().note_state_is_kept();
+        }
     }
 
     /// Returns the limits of a record whose reply and operations take these bytes.

@@ -15,7 +15,7 @@ use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_
 use crate::base::{EntityId, LogThrottle, SharedSort, StableMap, Tally, label, line};
 use crate::cell::HandlerOutcome;
 use crate::codec::tag;
-use crate::ledger::{RunEvent, Skipped};
+use crate::ledger::{FlowOf, RunEvent, Skipped};
 
 const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";
@@ -38,6 +38,9 @@ const SAMPLE_EVERY: u64 = 16;
 
 /// An entity counts as overloaded from this many waiting requests on.
 const BACKLOG_MIN: usize = 16;
+
+/// How many `with` steps of one entity type the log names. A flow may compute the names of its steps.
+const NAMED_WITHS: usize = 64;
 
 /// The metrics of the entities of one type on a node. They have the labels `system` and `type`.
 pub(crate) struct EntityMeters {
@@ -63,6 +66,8 @@ pub(crate) struct EntityMeters {
     runs: RwLock<StableMap<String, [Counter; 4]>>,
     /// The skipped firings of each flow.
     skipped: Mutex<StableMap<&'static str, (Counter, LogThrottle)>>,
+    /// The `with` steps that the log has named, each with the tag of its flow.
+    named_withs: Mutex<Vec<(u32, String)>>,
     load: Mutex<Load>,
 }
 
@@ -117,6 +122,7 @@ impl EntityMeters {
             messages: RwLock::default(),
             runs: RwLock::default(),
             skipped: Mutex::default(),
+            named_withs: Mutex::default(),
             load: Mutex::default(),
         }
     }
@@ -218,6 +224,27 @@ impl EntityMeters {
             reminder = %label(&skipped.reminder),
             not_logged,
             "a periodic reminder skipped a firing because an earlier run had not finished"
+        );
+    }
+
+    /// Warns of a `with` whose change a cancel could part from the other steps of its flow, unless the log has named it.
+    #[cold]
+    pub(super) fn unmarked_with(&self, flow: &FlowOf, step: &str) {
+        let mut named = self.named_withs.lock();
+        if named.len() >= NAMED_WITHS || named.iter().any(|(tag, name)| *tag == flow.tag && name == step) {
+            return;
+        }
+        named.push((flow.tag, step.to_owned()));
+        drop(named);
+
+        tracing::warn!(
+            target: "casty::entity::meters",
+            entity_type = %label(&self.entity_type),
+            flow = %label(&flow.method),
+            step = %label(&step),
+            "a cancel would keep the change of this `with`, but undo or skip other steps of its run; use `bind` if the run \
+             must finish after the change, a `call` with an undo if a cancel must take it back, or \
+             `with(..).undo_nothing()` if it may stay"
         );
     }
 

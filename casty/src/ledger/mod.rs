@@ -49,7 +49,9 @@ pub(crate) use self::flows::{
     Attempted, Batch, Cancel, History, ItemState, Items, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
 use self::flows::{FlowFiring, Offer};
-pub(crate) use self::flows::{Input, Origin, StartedBy, StepName, Stop, Story, Turn, page_name, reminder_name};
+pub(crate) use self::flows::{
+    Input, Origin, StartedBy, StepName, Stop, Story, Turn, UnmarkedWiths, page_name, reminder_name,
+};
 pub(crate) use self::guard::Put;
 pub(crate) use self::guard::{
     Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Stamp, Unreplaced, Verdict,
@@ -182,6 +184,13 @@ struct Own {
     cancels_own_run: Option<Cancel>,
     /// The operations that wake other runs, once these are known. The record has them only if it changes the state.
     wakes: Option<Vec<Operation>>,
+}
+
+impl Own {
+    /// Returns the number of its operations and posts.
+    fn asked(&self) -> usize {
+        self.operations.len() + self.posts.len()
+    }
 }
 
 /// The `Err` of a reminder's or a post's handler. No caller waits for it, but a flow whose call it is counts the call as refused.
@@ -400,6 +409,9 @@ impl Ledger {
             self.check(&own, &operations);
         }
         self.count_runs(&own);
+        if self.fires_cancellable_with() {
+            self.warn_of_unmarked_withs(record.changes_state);
+        }
         if let Some(offer) = own.offer.get_mut().take() {
             self.pass_offer(offer);
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tracing::Span;
 
-use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
+use super::{Claim, FlowOf, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
 use crate::base::{CallContext, EntityId, Interruption, Lineage, RangeScan, RequestId, Work};
 
 /// The entity that a ledger belongs to.
@@ -94,6 +94,9 @@ pub(crate) trait GroupView: Send + Sync {
 
     /// Counts and logs the firings that a reminder of this entity has skipped.
     fn count_skipped(&self, _id: &EntityId, _skipped: &Skipped) {}
+
+    /// Warns once that a cancel could keep the change of the `with` that has this name, and not the other steps of its flow.
+    fn warn_of_unmarked_with(&self, _flow: &FlowOf, _step: &str) {}
 }
 
 /// The committed rows that the entities of a group have beside their states.

@@ -20,7 +20,7 @@ impl Form {
     fn steps(self) -> &'static [&'static str] {
         match self {
             Self::Released => &["call", "run", "with", "until", "sleep"],
-            Self::Run => &["call", "attempt", "with", "until", "sleep", "child", "calls", "children", "again"],
+            Self::Run => &["call", "attempt", "with", "bind", "until", "sleep", "child", "calls", "children", "again"],
         }
     }
 
@@ -132,11 +132,7 @@ impl Body<'_> {
                     }
                     self.visit_expr_mut(arg);
                 }
-                let named_by = call.args.get(usize::from(call.method == "call" || call.method == "child"));
-                self.steps.push(match call.method.to_string().strip_prefix("undo_") {
-                    Some(how) => format!("undo {how}"),
-                    None => format!("{} {}", call.method, named_by.map_or_else(|| "?".to_owned(), name_of)),
-                });
+                self.list(call);
             }
             other => {
                 self.visit_expr_mut(other);
@@ -144,6 +140,32 @@ impl Body<'_> {
                 self.steps.push(format!("await {}", name_of(other)));
             }
         }
+    }
+
+    /// Lists a step or an undo as a run stores it.
+    fn list(&mut self, call: &ExprMethodCall) {
+        let method = call.method.to_string();
+        if let ("undo_nothing", Expr::MethodCall(marked)) = (&*method, &*call.receiver) {
+            if marked.method == "with" && self.is_on_flow(marked) {
+                // This mark only silences a warning.
+                return;
+            }
+            if self.is_undo(marked) || marked.method == "bind" && self.is_on_flow(marked) {
+                self.report(
+                    &call.method,
+                    format!("`undo_nothing` has no effect after `{}`: remove one of them", marked.method),
+                );
+            }
+        }
+
+        let named_by = call.args.get(usize::from(method == "call" || method == "child"));
+        let name = named_by.map_or_else(|| "?".to_owned(), name_of);
+        self.steps.push(match method.strip_prefix("undo_") {
+            Some(how) => format!("undo {how}"),
+            // A deploy may replace one by the other.
+            None if method == "bind" => format!("with {name}"),
+            None => format!("{method} {name}"),
+        });
     }
 
     /// Returns the position of the step that has just been listed, if its value has a type of the user.
@@ -394,6 +416,22 @@ mod tests {
         let Steps { listed, typed } = steps.unwrap();
         let typed: Vec<_> = typed.into_iter().map(|position| &*listed[position]).collect();
         assert_eq!(typed, [r#"with "a""#, "child Pay", "await helper"]);
+    }
+
+    #[test]
+    fn a_bind_and_a_marked_with_are_listed_as_a_plain_with() {
+        let steps = of_run(parse_quote!({
+            flow.with("a", change).undo_nothing().await;
+            flow.bind("b", change).await;
+        }));
+        let Steps { listed, typed } = steps.unwrap();
+        assert_eq!(listed, [r#"with "a""#, r#"with "b""#]);
+        assert_eq!(typed, [0, 1]);
+
+        for step in [quote::quote!(flow.bind("a", change)), quote::quote!(flow.call(&to, Hold).undo(Release))] {
+            let error = of_run(parse_quote!({ #step.undo_nothing().await; })).err().unwrap();
+            assert!(error.contains("has no effect"), "{error}");
+        }
     }
 
     #[test]

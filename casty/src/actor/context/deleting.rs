@@ -3,7 +3,7 @@
 use super::{Ctx, Home};
 use crate::actor::{Actor, Env};
 use crate::base::label;
-use crate::ledger::Fate;
+use crate::ledger::{Fate, Ledger};
 
 /// The flags that an entity's context shares with its cell.
 #[derive(Clone, Copy, Default)]
@@ -49,6 +49,21 @@ impl<A: Actor> Ctx<A> {
         true
     }
 
+    /// Returns whether a run of any of this entity's flows is queued, open or undoing. A [delete](Self::delete) would cancel it, so
+    /// [check this first](crate::guide::data#unique-values).
+    ///
+    /// Runs that the current handler has begun count. So does the current run in one of its steps, but not in its `then`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the node cannot read the runs, for example because its disk has failed. The handler is then undone.
+    pub fn has_runs(&self) -> bool {
+        match &self.home {
+            Home::Entity(entity) => has_runs(&entity.ledger),
+            Home::Local(_) => false,
+        }
+    }
+
     pub(crate) fn fate(&mut self) -> Fate {
         self.existence().map_or(Fate::Stays, |existence| existence.fate())
     }
@@ -56,6 +71,11 @@ impl<A: Actor> Ctx<A> {
     pub(crate) fn existence(&mut self) -> Option<&mut Existence> {
         if let Home::Entity(entity) = &mut self.home { Some(&mut entity.existence) } else { None }
     }
+}
+
+#[expect(clippy::panic, reason = "a wrong answer could delete an entity that a run needs")]
+fn has_runs(ledger: &Ledger) -> bool {
+    ledger.has_any_run().unwrap_or_else(|why| panic!("cannot read the runs of an entity: {why}"))
 }
 
 #[cold]

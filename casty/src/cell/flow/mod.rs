@@ -35,7 +35,7 @@ use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, Failure, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};
 use crate::codec::{EncodeError, Format, Shape, Use, buffer, decode};
-use crate::ledger::{Attempt, Attempted, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
+use crate::ledger::{Attempt, Attempted, Kind, Refusal, Replay, StepName, StoredMessage, Turn, Undo, When};
 
 /// The first argument of a `#[message(flow)]` function. Its methods are the steps of the flow. Write new flows with `#[flow]` and [`Run`].
 ///
@@ -70,16 +70,26 @@ impl<A: Actor> Flow<'_, A> {
     where
         T: Serialize + DeserializeOwned,
     {
+        self.change(name, Undo::Needless, change)
+    }
+
+    /// Makes the step of a `with`, or with [`Undo::None`] that of a `bind`.
+    fn change<T>(&mut self, name: &str, undo: Undo, change: impl FnOnce(&mut A, &mut Ctx<A>) -> T) -> Step<'_, T>
+    where
+        T: Serialize + DeserializeOwned,
+    {
         let step = StepName::new(Kind::With, name);
         let format = Format::of(Shape::of_written::<T>);
-        if self.replay.turn(step) == Turn::Due {
+        let is_due = self.replay.turn(step) == Turn::Due;
+        if is_due {
             self.replay.enter(self.ctx.flow_ledger(), step);
             let value = encode_value(format, &change(self.actor, self.ctx));
             let fate = self.ctx.fate();
-            self.replay.changed(self.ctx.flow_ledger(), step, format, value, fate);
+            self.replay.changed(self.ctx.flow_ledger(), step, format, value, fate, undo);
         }
         // The first run gets a decoded value too, so it cannot differ from a later one.
-        Step::new(self.replay.value(format, decode))
+        let value = self.replay.value(format, decode);
+        Step::of_with(value, is_due.then_some(self.replay.unmarked_withs()))
     }
 
     /// Calls another system, at least once. The step returns the `Ok` value of the future that `call` creates.

@@ -47,13 +47,29 @@ impl<A: Actor> Run<'_, A> {
 
     /// Reads or changes the entity, like a handler. The change counts once, and the step returns the value of `change`.
     ///
-    /// It needs no commit of its own: it is stored together with the next step that waits, or with the end of the run. It has no undo, so
-    /// let `then` take back what a cancelled run has changed. If the entity has been deleted, a bound run is stuck here.
+    /// It needs no commit of its own: it is stored together with the next step that waits, or with the end of the run. If the
+    /// entity has been deleted, a bound run is stuck here.
+    ///
+    /// The change stays if the run is cancelled later. If that is right, say so with [`undo_nothing`](Step::undo_nothing). Otherwise
+    /// [use `bind` or a call with an undo](crate::guide::flows#changing-the-flows-own-entity).
     pub fn with<T>(&mut self, name: &str, change: impl Fn(&mut A, &mut Ctx<A>) -> T) -> Step<'_, T>
     where
         T: Serialize + DeserializeOwned,
     {
         self.0.with(name, change)
+    }
+
+    /// Changes the entity like [`with`](Self::with), and passes the [point of no return](crate::guide::flows#the-point-of-no-return).
+    /// So no cancel and no deadline can undo the earlier steps, or keep the later ones from being made.
+    ///
+    /// It does so whatever `change` returns. If the flow returns an `Err` afterwards, the undos are made, and the change stays.
+    ///
+    /// A deploy may replace `with` by `bind`, without a new version of the flow. Runs that have made the step already stay as they are.
+    pub fn bind<T>(&mut self, name: &str, change: impl Fn(&mut A, &mut Ctx<A>) -> T) -> Step<'_, T>
+    where
+        T: Serialize + DeserializeOwned,
+    {
+        self.0.change(name, Undo::None, change)
     }
 
     /// Waits until `condition` holds, or until the first time of `deadline`. The step returns whether the condition holds.

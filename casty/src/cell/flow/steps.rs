@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use crate::actor::{Handles, SentTo, WireMessage};
-use crate::ledger::{FlowOf, Replay, StoredMessage};
+use crate::ledger::{FlowOf, Replay, StoredMessage, UnmarkedWiths};
 
 /// A step of a [`Run`](super::Run) or a [`Flow`](super::Flow). Await it at once.
 ///
@@ -16,7 +16,8 @@ use crate::ledger::{FlowOf, Replay, StoredMessage};
 pub struct Step<'f, T> {
     /// `None` if the flow does not get past this step in the present firing.
     value: Option<T>,
-    flow: PhantomData<&'f mut ()>,
+    /// Only a `with` whose closure has just run has these.
+    unmarked: Option<&'f mut UnmarkedWiths>,
 }
 
 /// The step of a flow that calls an entity `B`, whose handler returns an `R`. Await it at once, with or without an [undo](Self::undo).
@@ -27,9 +28,24 @@ pub struct Call<'f, B, R> {
     target: PhantomData<fn() -> B>,
 }
 
-impl<T> Step<'_, T> {
+impl<'f, T> Step<'f, T> {
     pub(super) fn new(value: Option<T>) -> Self {
-        Self { value, flow: PhantomData }
+        Self { value, unmarked: None }
+    }
+
+    pub(super) fn of_with(value: Option<T>, unmarked: Option<&'f mut UnmarkedWiths>) -> Self {
+        Self { value, unmarked }
+    }
+
+    /// Says that the change of a [`with`](super::Run::with) may stay if the run is cancelled, so casty does not
+    /// [warn](crate::guide::flows#changing-the-flows-own-entity) of it. The run behaves as without this mark.
+    ///
+    /// After any other step, this has no effect.
+    pub fn undo_nothing(self) -> Self {
+        if let Some(unmarked) = self.unmarked {
+            unmarked.mark_latest();
+        }
+        Self::new(self.value)
     }
 }
 

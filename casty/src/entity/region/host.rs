@@ -23,7 +23,7 @@ use crate::entity::tracer::{Tracer, log_span};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
-use crate::ledger::{GroupView, NoTable, Refusal};
+use crate::ledger::{FlowOf, GroupView, NoTable, Refusal};
 use crate::ledger::{Rows, RunEvent, Skipped};
 use crate::raft::Group;
 use crate::state::{maps_in, narrow};
@@ -230,6 +230,10 @@ impl GroupView for CellHost {
 
     fn count_skipped(&self, id: &EntityId, skipped: &Skipped) {
         self.meters.skipped(id, skipped);
+    }
+
+    fn warn_of_unmarked_with(&self, flow: &FlowOf, step: &str) {
+        self.meters.unmarked_with(flow, step);
     }
 
     fn observe(

@@ -27,8 +27,9 @@ pub(crate) use self::call::{Answer, Caller, Failure, StepAddress};
 use self::limits::Limits;
 pub(crate) use self::released::reminder_name;
 pub use self::replay::Attempt;
+use self::replay::CancellableFiring;
 pub(super) use self::replay::Resumed;
-pub(crate) use self::replay::{Attempted, Polled, Replay, Returned, Turn};
+pub(crate) use self::replay::{Attempted, Polled, Replay, Returned, Turn, UnmarkedWiths};
 pub(crate) use self::run::{Entry, Form, Kind, OpenStep, RunRow, StepName, Stop, page_name};
 #[cfg(feature = "sim")]
 pub(crate) use self::runs::samples;
@@ -41,7 +42,9 @@ use super::guard::{Act, Effect};
 use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
 use super::{Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
-use super::{MessageOf, ReminderGuard, Seen, Space, StoredMessage, Trigger, Verdict, millis, posts};
+use super::{
+    MessageOf, ReminderGuard, Seen, Space, StoredMessage, StoredReminder, Trigger, Verdict, millis, posts, unpack,
+};
 use crate::base::{CallContext, label};
 use crate::codec::Format;
 
@@ -79,6 +82,7 @@ pub(super) struct FlowFiring {
     pub(super) fallback: Option<Act>,
     /// The request that has begun the run, if this firing shares its record.
     pub(super) beginning: Option<Beginning>,
+    cancellable: Option<CancellableFiring>,
 }
 
 /// The future of a step, with the name and the content of the row that opens the step.
@@ -126,6 +130,7 @@ impl FlowFiring {
             resumed: None,
             fallback: None,
             beginning: None,
+            cancellable: None,
         }
     }
 
@@ -289,6 +294,30 @@ impl Ledger {
     /// Returns the open run whose row has this name.
     pub(super) fn run(&self, name: &str) -> Result<Option<RunRow>, Refusal> {
         self.row(Space::Reminders, name)?.map_or(Ok(None), |row| row.run())
+    }
+
+    /// Returns whether the entity has a run of either form that has not ended, after the operations of the next record so far.
+    pub(crate) fn has_any_run(&self) -> Result<bool, Refusal> {
+        // An entity that cannot have rows has none.
+        let Ok(table) = self.table() else { return Ok(false) };
+        let names = self.names(&*table)?;
+        // A queued run always waits for an open one.
+        if names.iter().any(|name| RunKey::of_name(name.as_bytes()).is_some()) {
+            return Ok(true);
+        }
+
+        // The run of a `#[message(flow)]` has the name of a reminder, and is a plain reminder until its first firing.
+        if self.handlers.flows.iter().all(|flow| flow.rules.is_some()) {
+            return Ok(false);
+        }
+        for name in names {
+            let Some(row) = self.row_in(&*table, Space::Reminders, &name)? else { continue };
+            let begins_run = |reminder: StoredReminder| reminder.begins_run_now(self.handlers.flows);
+            if RunRow::is_in(&row.content) || unpack(&row.content).is_ok_and(begins_run) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the transcript of a committed run, unless an operator has discarded the run.

@@ -147,7 +147,7 @@ fn make(step: Step, replay: &mut Replay, ledger: &mut Ledger) -> Polled {
     };
     if replay.turn(name) == Turn::Due {
         match step {
-            Step::With => replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays),
+            Step::With => replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays, Undo::Needless),
             Step::Until => replay.wait(name, &When::after(seconds(100)), false),
             Step::Call(entity) => {
                 replay.call(ledger, name, Ok((address(entity), message(PAY, 0))));

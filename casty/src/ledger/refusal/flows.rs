@@ -44,7 +44,8 @@ pub(crate) enum FlowFault {
     AwaitsUndo { step: String },
     #[error(
         "its entity was deleted after a step without an undo, and its next step needs that entity; look at its steps, and end it with \
-         its undos by `casty runs cancel --force`, or without them by `casty runs skip`"
+         its undos by `casty runs cancel --force`, or without them by `casty runs skip`; to prevent this, check `ctx.has_runs()` \
+         before a delete"
     )]
     NoEntity,
     #[error(

@@ -11,6 +11,7 @@ mod keys;
 mod loops;
 mod operators;
 mod outcomes;
+mod own_entity;
 mod pauses;
 mod rates;
 mod schedules;

@@ -25,10 +25,7 @@ impl Replay {
             Ok(batch)
         });
         match checked {
-            Ok(batch) if batch.len() == 0 => {
-                self.run.row.set_undo(Undo::Needless);
-                self.record(step, "", &[]);
-            }
+            Ok(batch) if batch.len() == 0 => self.record(step, "", &[], Undo::Needless),
             Ok(batch) => {
                 self.open(step, 0);
                 self.plan(Plan::FanOut(batch));

@@ -4,6 +4,7 @@
 
 mod added;
 mod fan;
+mod unmarked;
 
 use std::fmt::Display;
 use std::ops::Range;
@@ -13,6 +14,8 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+pub(super) use self::unmarked::CancellableFiring;
+pub(crate) use self::unmarked::UnmarkedWiths;
 use super::limits::Limits;
 use super::runs::{At, Ending, ITEM_BYTES_MAX, Order, Plan, STUCK_AFTER, step_with_undo};
 use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, Retry, RunKey, RunRow, StepAddress};
@@ -101,6 +104,11 @@ pub(crate) struct Replay {
     is_opening: bool,
     /// Whether this firing has run the closure of a `with`.
     has_changed: bool,
+    /// Whether such a closure has asked for a post, a reminder or a run.
+    has_asked: bool,
+    /// How many of these the record had when the present closure began.
+    asked_before: usize,
+    unmarked: UnmarkedWiths,
     halt: Option<Halt>,
     /// The signal for the attempt that this firing starts, if the function has asked for it.
     interruption: Option<Interruption>,
@@ -166,6 +174,9 @@ impl Replay {
             value_from: 0,
             is_opening: false,
             has_changed: false,
+            has_asked: false,
+            asked_before: 0,
+            unmarked: UnmarkedWiths::default(),
             halt,
             interruption: None,
         }
@@ -431,9 +442,9 @@ impl Replay {
     }
 
     /// Ends the step that is due.
-    fn record(&mut self, step: StepName<'_>, schema: &str, value: &[u8]) {
+    fn record(&mut self, step: StepName<'_>, schema: &str, value: &[u8], undo: Undo) {
         let entry = Entry { step, is_err: false, schema: schema.as_bytes(), value };
-        self.run.change(|row| row.end_step(&entry, StepEnd::Succeeded, millis(self.now)));
+        self.run.change(|row| row.end_step_with(&entry, StepEnd::Succeeded, undo, millis(self.now)));
         self.pass(self.run.transcript.len());
     }
 
@@ -458,11 +469,12 @@ impl Replay {
     }
 
     /// Prepares the context for the closure of a step.
-    pub(crate) fn enter(&self, ledger: &mut Ledger, step: StepName<'_>) {
+    pub(crate) fn enter(&mut self, ledger: &mut Ledger, step: StepName<'_>) {
+        self.asked_before = ledger.draft().own.asked();
         ledger.enter_step(self.id(step.name));
     }
 
-    /// Ends a `with` whose closure has returned this value.
+    /// Ends a `with` whose closure has returned this value. With [`Undo::None`], it is a `bind`.
     pub(crate) fn changed(
         &mut self,
         ledger: &mut Ledger,
@@ -470,8 +482,12 @@ impl Replay {
         format: &Format,
         value: Result<Vec<u8>, EncodeError>,
         fate: Fate,
+        undo: Undo,
     ) {
         self.has_changed = true;
+        self.has_asked |= ledger.draft().own.asked() != self.asked_before;
+        self.unmarked.add();
+
         // The closure may have cancelled or stopped its own run.
         if self.run.row.course().is_some() {
             let deleted = (fate == Fate::Deleted).then(|| Cancel::by(CancelCause::Deleted));
@@ -490,9 +506,14 @@ impl Replay {
             self.run.row.stop = Some(Stop::Deleted);
         }
         match self.limits.checked(value) {
-            Ok(value) => self.record(step, format.schema(), &value),
+            Ok(value) => self.record(step, format.schema(), &value, undo),
             Err(why) => self.halt = Some(self.failure(step, why)),
         }
+    }
+
+    /// Returns the `with` steps of this firing, so that the latest one can be marked.
+    pub(crate) fn unmarked_withs(&mut self) -> &mut UnmarkedWiths {
+        &mut self.unmarked
     }
 
     /// Ends a wait if its condition `holds` or its time has come, and otherwise leaves it open.
@@ -506,7 +527,7 @@ impl Replay {
                 self.open(step, deadline);
                 self.halt = Some(Halt::Waits(now));
             }
-            Ok(deadline) if holds || deadline <= now => self.record(step, "", &[holds.into()]),
+            Ok(deadline) if holds || deadline <= now => self.record(step, "", &[holds.into()], Undo::Needless),
             Ok(deadline) if open.is_some() => self.halt = Some(Halt::Waits(deadline)),
             Ok(deadline) => self.open(step, deadline),
             Err(why) => self.halt = Some(self.failure(step, why.into())),
@@ -724,7 +745,16 @@ impl Replay {
     fn try_finish_run(mut self, ledger: &mut Ledger, returned: Option<Returned>) -> Result<Option<History>, Refusal> {
         let now = millis(self.now);
         let polled = if returned.is_some() { Polled::Returned } else { Polled::Suspended };
-        match (self.halt_after(polled)?, returned) {
+        let halt = self.halt_after(polled)?;
+
+        if matches!(halt, Some(Halt::Waits(_) | Halt::Offers(_) | Halt::Planned))
+            && let Some(cancellable) = self.cancellable_firing()
+            && let Some(firing) = ledger.flow_firing_mut()
+        {
+            firing.cancellable = Some(cancellable);
+        }
+
+        match (halt, returned) {
             (Some(Halt::Planned), _) => return ledger.advance(self.run, self.now),
             (Some(Halt::Stops), _) => self.run.change(|row| {
                 row.cut_step(now);

@@ -61,7 +61,7 @@ pub(crate) struct Course {
     pub(crate) origin: Option<Origin>,
 }
 
-/// How a call or an attempt is taken back.
+/// How a step is taken back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Undo {
     #[default]
@@ -184,13 +184,18 @@ impl RunRow {
 
     /// Adds the entry of a step that has ended, and in a `#[flow]` its note.
     pub(in crate::ledger) fn end_step(&mut self, entry: &Entry<'_>, end: StepEnd, now: u64) {
+        let is_wait = matches!(entry.step.kind, Kind::Until | Kind::Sleep);
+        let undo = self.course().filter(|_| !is_wait).map_or(Undo::Needless, |course| course.undo);
+        self.end_step_with(entry, end, undo, now);
+    }
+
+    /// Ends a step that has this undo, whatever was declared for the open step.
+    pub(in crate::ledger) fn end_step_with(&mut self, entry: &Entry<'_>, end: StepEnd, undo: Undo, now: u64) {
         let place = self.steps;
         let since = self.open.as_ref().map_or(now, |open| open.since);
         self.add(entry);
         let Some(course) = self.course_mut() else { return };
-        let declared = std::mem::take(&mut course.undo);
-        let is_harmless = matches!(entry.step.kind, Kind::With | Kind::Until | Kind::Sleep);
-        let undo = if is_harmless { Undo::Needless } else { declared };
+        course.undo = Undo::None;
         if undo == Undo::None && end == StepEnd::Succeeded {
             course.bound_by.get_or_insert(place);
         }

@@ -20,6 +20,7 @@ const RETRY: Retry = Retry::times(2).delays(Duration::from_secs(1), Duration::fr
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     With,
+    Bind,
     /// Waits for 100 s.
     Sleep,
     /// Waits for up to 100 s, for a condition that never holds.
@@ -50,6 +51,8 @@ struct Firing {
     /// The operations of its record.
     record: String,
     changes_state: bool,
+    /// The places of the `bind` steps whose closures it has run.
+    binds: Vec<usize>,
     returns_err: bool,
     calls_then: bool,
     /// The place of the step whose future it has made, and whether that is the future of the undo.
@@ -184,11 +187,13 @@ fn make(
     };
     let has_ended = match step {
         Step::Fail => return Some(Left::WithErr),
-        Step::With => {
+        Step::With | Step::Bind => {
             let name = StepName::new(Kind::With, "with");
             if replay.turn(name) == Turn::Due {
                 firing.changes_state = true;
-                replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays);
+                let undo = if step == Step::Bind { Undo::None } else { Undo::Needless };
+                firing.binds.extend((step == Step::Bind).then_some(place));
+                replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays, undo);
             }
             replay.value(format(), decode::<u8>).is_some()
         }

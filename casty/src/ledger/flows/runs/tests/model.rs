@@ -27,8 +27,9 @@ enum Flaw {
     BadUndo,
 }
 
-const KINDS: [(Step, Flaw); 17] = [
+const KINDS: [(Step, Flaw); 18] = [
     (Step::With, Flaw::None),
+    (Step::Bind, Flaw::None),
     (Step::Sleep, Flaw::None),
     (Step::Until, Flaw::Broken),
     (Step::Fail, Flaw::None),
@@ -126,6 +127,7 @@ impl Search<'_> {
     fn undo_of(&self, place: usize) -> Undo {
         match self.play.function[place] {
             Step::Call(undo) | Step::Attempt(undo) | Step::Optional(undo) => undo,
+            Step::Bind => Undo::None,
             _ => Undo::Needless,
         }
     }
@@ -143,7 +145,7 @@ impl Search<'_> {
     fn needs_deleted_entity(&self, facts: &Facts, run: &RunRow) -> bool {
         let next = self.play.function.get(usize::from(run.steps));
         let is_bound = run.undoing().is_none() && !self.must_stop(facts);
-        facts.is_deleted && is_bound && matches!(next, Some(Step::With | Step::Until))
+        facts.is_deleted && is_bound && matches!(next, Some(Step::With | Step::Bind | Step::Until))
     }
 
     /// Returns the step of the oldest post and whether that is an undo, unless it is an answer.
@@ -327,6 +329,9 @@ impl Search<'_> {
         assert!(!(facts.is_deleted && (firing.changes_state || firing.calls_then)), "a deleted entity is written");
         facts.thens += u8::from(firing.calls_then);
         facts.has_failed |= firing.returns_err;
+        assert!(firing.binds.is_empty() || !self.must_stop(facts), "a run binds itself after a cancel");
+        facts.ever.extend(&firing.binds);
+        facts.stands.extend(&firing.binds);
         let begins_work = firing.future.is_some_and(|(_, is_undo)| !is_undo) || firing.record.contains("post call");
         assert!(!(begins_work && self.must_stop(facts)), "work begins after a cancel");
         let Some((place, is_undo)) = firing.future else { return };
@@ -456,6 +461,12 @@ fn each_order_of_events_in_an_order_with_a_card_ends_well() {
     search(&[call(Undo::Message), attempt(Undo::Function), call(Undo::Function), sleep], 2, 2, &mut ends);
     search(
         &[call(Undo::Message), attempt(Undo::None), sleep, (Step::With, Flaw::None), call(Undo::None)],
+        1,
+        2,
+        &mut ends,
+    );
+    search(
+        &[call(Undo::Message), (Step::Bind, Flaw::None), call(Undo::None), (Step::With, Flaw::None)],
         1,
         2,
         &mut ends,
