@@ -40,12 +40,13 @@ const START_TIME: Duration = Duration::from_secs(3);
 pub struct StartTestCluster {
     config: NodeConfig,
     time: Option<SystemTime>,
+    sync_time: Duration,
 }
 
 impl StartTestCluster {
     pub(super) fn new() -> Self {
         let config = NodeConfig::new("test-cluster:1").cluster_name(NAME).node_id(NAME).tls(Tls::insecure());
-        Self { config: config.groups(1), time: None }
+        Self { config: config.groups(1), time: None, sync_time: Duration::ZERO }
     }
 
     /// Gives the actors a value, as [`NodeConfig::provide`] does. There is one value for each type.
@@ -71,13 +72,21 @@ impl StartTestCluster {
         self
     }
 
+    /// Lets each commit take this time. The tests of casty use it to meet a run in each of its steps.
+    #[doc(hidden)]
+    pub fn sync_time(mut self, time: Duration) -> Self {
+        self.sync_time = time;
+        self
+    }
+
     async fn start(self) -> Result<TestCluster, BoxError> {
         clock::pause().await;
         note_test_cluster();
         let first_moment = Instant::now() + START_TIME;
         let this_second = UNIX_EPOCH + Duration::from_secs(UNIX_EPOCH.elapsed()?.as_secs());
         let now = self.time.unwrap_or(this_second).checked_sub(START_TIME).ok_or("its time is too early")?;
-        let stores = SimulatedDisk::without_scrubs().open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
+        let disk = SimulatedDisk::without_scrubs();
+        let stores = disk.open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
         let (counter, turns) = watch::channel(0);
         let config = self.config.net(Arc::new(MemoryNet::default())).stores(Arc::new(stores));
         let node = Node::start(config.of_test_cluster(now, counter)).await?;
@@ -86,6 +95,7 @@ impl StartTestCluster {
         };
         ready?;
         sleep_until(first_moment).await;
+        disk.set_delay(self.sync_time);
         Ok(TestCluster { node, turns })
     }
 }
