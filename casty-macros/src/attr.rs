@@ -38,6 +38,8 @@ pub(crate) struct Args {
     pub(crate) undo_on_err: Option<Span>,
     /// The place of its `retry_on_err`.
     pub(crate) retry_on_err: Option<Span>,
+    /// An attribute for each `derive(…)` of an actor, which [`take_derives`] has removed.
+    pub(crate) derives: Vec<Attribute>,
 }
 
 impl Args {
@@ -57,6 +59,12 @@ impl Args {
 
     /// Parses the arguments of the attribute.
     pub(crate) fn parse(args: TokenStream) -> syn::Result<Self> {
+        // An actor has already taken its short name.
+        if let Some(name) = take_strings(&mut args.clone()).first() {
+            let message = format!("only an actor has a short name: write `name = {}`", name.token());
+            return Err(syn::Error::new(name.span(), message));
+        }
+
         let mut parsed = Self::default();
         let parser = syn::meta::parser(|meta| {
             if meta.path.is_ident("local") {
@@ -86,13 +94,10 @@ impl Args {
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)`, `transient` and `flow` of a method, `then = path` of a flow, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, a name in quotes and `messages = \"…\"` of an actor, `derive(…)`, `undo_on_err` and `retry_on_err` of an actor or a method, `transient` and `flow` of a method, `then = path` of a flow, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
-            let value: LitStr = meta.value()?.parse()?;
-            if value.value().is_empty() || value.value().contains(char::is_whitespace) {
-                return Err(syn::Error::new(value.span(), "a wire name must not be empty or contain whitespace"));
-            }
+            let value = wire_name(meta.value()?.parse()?)?;
             if (if is_name { &mut parsed.name } else { &mut parsed.messages }).replace(value).is_some() {
                 return Err(meta.error("the wire name is given twice"));
             }
@@ -109,6 +114,45 @@ impl Args {
             _ => Ok(parsed),
         }
     }
+
+    /// Applies the string in `#[actor("account")]`, which stands for both `name` and `messages`.
+    pub(crate) fn set_short_name(&mut self, name: LitStr) -> syn::Result<()> {
+        let name = wire_name(name)?;
+        if self.local.is_some() {
+            return Err(syn::Error::new(name.span(), "a `local` actor has no wire name: remove this name or `local`"));
+        }
+        if self.name.is_some() || self.messages.is_some() {
+            let message = "this string sets both `name` and `messages`: write it alone, or write `name = \"…\", messages = \"…\"` instead. \
+                           A deployed actor must keep the names that it has";
+            return Err(syn::Error::new(name.span(), message));
+        }
+
+        self.name = Some(name.clone());
+        self.messages = Some(name);
+        Ok(())
+    }
+}
+
+/// Checks that a string can be a wire name.
+fn wire_name(name: LitStr) -> syn::Result<LitStr> {
+    if name.value().is_empty() || name.value().contains(char::is_whitespace) {
+        return Err(syn::Error::new(name.span(), "a wire name must not be empty or contain whitespace"));
+    }
+    Ok(name)
+}
+
+/// Removes the arguments that are only a string, and returns them.
+pub(crate) fn take_strings(args: &mut TokenStream) -> Vec<LitStr> {
+    let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
+    let mut strings = Vec::new();
+    for arg in tokens.split_inclusive(is_comma) {
+        let value = arg.iter().filter(|token| !is_comma(token)).cloned().collect();
+        match syn::parse2(value) {
+            Ok(string) => strings.push(string),
+            Err(_) => args.extend(arg.iter().cloned()),
+        }
+    }
+    strings
 }
 
 /// Removes a flag from the arguments of an attribute, and returns its place.
@@ -126,7 +170,7 @@ pub(crate) fn take_flag(args: &mut TokenStream, flag: &str) -> Option<Span> {
     found
 }
 
-/// Removes each `derive(…)` from the arguments of a method's `#[message]`, and returns them as attributes.
+/// Removes each `derive(…)` from the arguments of `#[actor]` or of a method's `#[message]`, and returns them as attributes.
 pub(crate) fn take_derives(args: &mut TokenStream) -> Vec<Attribute> {
     let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
     let mut derives = Vec::new();

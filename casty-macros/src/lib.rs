@@ -122,8 +122,13 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// The generated code finds casty as `::casty`. If your crate has it under another name, say where:
 /// `#[actor(crate = framework::casty)]`. `#[message]` and `#[persistent]` take the same argument.
 ///
-/// The wire name is the module path and the name of the type. `#[actor(name = "bank.Account")]` sets a fixed name.
-/// `#[actor(messages = "bank")]` replaces the module path in the wire names of the `#[message]` methods: `bank::Rename`.
+/// By default, the wire name is the module path and the name of the type. `#[actor("account")]` pins it to `account`, and the wire names of
+/// the `#[message]` methods to `account::Rename` and so on. Use `Account::NAME` as the name of the entity type too. The string is short for
+/// `name = "account", messages = "account"`, which can also be set separately. Stored data refers to these names, so a deployed actor must
+/// keep the ones that it has: see `casty::guide::state`.
+///
+/// `#[actor(derive(JsonSchema))]` derives traits for the messages of all `#[message]` and `#[flow]` methods. A method's own `derive(…)`
+/// replaces that list, so `#[message(derive())]` opts out. A message type that you define yourself needs its own `#[derive]`.
 ///
 /// With `#[actor(undo_on_err)]`, a handler that returns `Err` is undone: the persistent fields get their earlier values back, and in an
 /// entity its events and sends are discarded. `#[handler(undo_on_err)]` and `#[message(undo_on_err)]` say so for one method.

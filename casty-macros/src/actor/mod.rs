@@ -23,7 +23,7 @@ mod taken_names;
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 
-use crate::attr::{Args, RETRY_ON_ERR, UNDO_ON_ERR, take_flag};
+use crate::attr::{Args, RETRY_ON_ERR, UNDO_ON_ERR, take_derives, take_flag, take_strings};
 use crate::errors::Errors;
 use crate::path::with_crate;
 use crate::{fallback, recover};
@@ -39,7 +39,14 @@ pub(crate) fn expand(mut args: TokenStream, item: TokenStream) -> TokenStream {
     let written = args.clone();
     let undo_on_err = take_flag(&mut args, UNDO_ON_ERR);
     let retry_on_err = take_flag(&mut args, RETRY_ON_ERR);
-    let args = Args { undo_on_err, retry_on_err, ..Args::recover(args, &mut errors) };
+    let derives = take_derives(&mut args);
+    let short_names = take_strings(&mut args);
+
+    let mut args = Args { undo_on_err, retry_on_err, derives, ..Args::recover(args, &mut errors) };
+    for name in short_names {
+        errors.take(args.set_short_name(name));
+    }
+
     let krate = args.krate.clone();
     with_crate(krate.as_ref(), || expand_with(args, &written, item, errors))
 }

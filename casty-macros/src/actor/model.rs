@@ -147,6 +147,13 @@ impl Model {
                 handlers.extend(stub::of(&method, message, &actor, None));
             }
         }
+
+        for message in handlers.iter_mut().filter_map(|handler| handler.own.as_mut()) {
+            // A method's own `derive(…)` replaces the actor's, even if its list is empty.
+            if message.derives.is_empty() {
+                message.derives.clone_from(&args.derives);
+            }
+        }
         Ok(Self { block, broken, ident, taken_names: Vec::new(), args, handlers, hooks, creates, new_args })
     }
 

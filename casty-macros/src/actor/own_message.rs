@@ -21,7 +21,7 @@ pub(crate) struct OwnMessage {
     pub(crate) fields: Vec<Field>,
     /// The arguments of `#[message(…)]`, without `derive(…)`.
     pub(crate) args: TokenStream,
-    /// An attribute for each `derive(…)` among the arguments.
+    /// An attribute for each `derive(…)` among the arguments. Without one, the message gets those of its actor.
     pub(crate) derives: Vec<Attribute>,
 }
 

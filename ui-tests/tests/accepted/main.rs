@@ -16,6 +16,7 @@ pub mod actor {
     mod privacy;
     mod references_in_messages;
     mod renamed_crate;
+    mod short_forms;
     mod spellings;
     mod supervision;
 }

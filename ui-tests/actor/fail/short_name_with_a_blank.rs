@@ -1,0 +1,8 @@
+use casty::actor;
+
+struct Account;
+
+#[actor("bank account")]
+impl Account {}
+
+fn main() {}
