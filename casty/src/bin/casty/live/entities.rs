@@ -196,6 +196,7 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
 
 fn summary(entity: &Entity) -> String {
     let Entity { r#type, id, actor, group, version, current_version, .. } = entity;
+    let actor = or_empty((actor != r#type).then(|| format!(" ({actor})")));
     let leader = or_empty(entity.node.as_ref().map(|node| format!(", led by {node}")));
     let program =
         or_empty((*version != Some(*current_version)).then(|| format!(" (the program has {current_version})")));
@@ -211,7 +212,7 @@ fn summary(entity: &Entity) -> String {
         }
     };
     format!(
-        "{type} {id} ({actor})\nIn group {group}{leader}. Version {version}{program}, {bytes} of {bytes_max} at most.\n{activity}\n"
+        "{type} {id}{actor}\nIn group {group}{leader}. Version {version}{program}, {bytes} of {bytes_max} at most.\n{activity}\n"
     )
 }
 
