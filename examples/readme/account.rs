@@ -5,7 +5,7 @@ struct Account {
     cents: u64,
 }
 
-#[actor(name = "bank.Account", messages = "bank")]
+#[actor("account")]
 impl Account {
     fn new(_id: EntityId) -> Self {
         Self { cents: 0 }
@@ -23,7 +23,7 @@ async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_env_filter("warn").init();
     let config = NodeConfig::new("127.0.0.1:0").node_id("node-1").data_dir("accounts");
     let node = Node::start(config.secret("replace this in production")).await?;
-    let accounts = node.entities::<Account>("account").start().await?;
+    let accounts = node.entities::<Account>(Account::NAME).start().await?;
     println!("ann has {} cents", accounts.entity("ann").deposit(100).await?);
     node.shutdown().await;
     Ok(())

@@ -6,7 +6,7 @@ struct Wallet {
     cents: u128, // Wider than an amount, so that deposits cannot overflow.
 }
 
-#[actor(name = "pay.Wallet", messages = "pay")]
+#[actor("wallet")]
 impl Wallet {
     fn new(_id: EntityId) -> Self {
         Self { cents: 0 }
@@ -30,7 +30,7 @@ impl Wallet {
 
     #[flow(at_once = 16)]
     async fn transfer(flow: &mut Run<'_, Self>, to: EntityRef<Self>, cents: u64) -> Result<(), String> {
-        let from = flow.entity::<Self>("wallet", flow.id());
+        let from = flow.entity::<Self>(Self::NAME, flow.id());
         flow.call(&from, Withdraw { cents }).undo(Deposit { cents }).await?; // A cancelled transfer is refunded.
         flow.call(&to, Deposit { cents }).await;
         Ok(())
@@ -42,7 +42,7 @@ async fn main() -> Result<(), BoxError> {
     tracing_subscriber::fmt().with_env_filter("warn").init();
     let config = NodeConfig::new("127.0.0.1:0").node_id("node-1").data_dir("wallets");
     let node = Node::start(config.secret("replace this in production")).await?;
-    let wallets = node.entities::<Wallet>("wallet").start().await?;
+    let wallets = node.entities::<Wallet>(Wallet::NAME).start().await?;
 
     // A request with an idempotency key takes effect once, however often you retry it within a day.
     wallets.keyed("ann", "salary").deposit(100).await?;

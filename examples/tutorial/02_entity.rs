@@ -14,23 +14,23 @@ struct Account {
     cents: i64,
 }
 
-#[actor(name = "bank.Account", messages = "bank.account")]
+#[actor("account", derive(JsonSchema))]
 impl Account {
     fn new(_id: EntityId) -> Self {
         Self { cents: 0 }
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn deposit(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn withdraw(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(-i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn balance(&self) -> i64 {
         self.cents
     }
@@ -47,7 +47,7 @@ impl Account {
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
     casty_http::run(NodeConfig::new("127.0.0.1:8001"), async |app| {
-        let accounts = app.node().entities::<Account>("account").start().await?;
+        let accounts = app.node().entities::<Account>(Account::NAME).start().await?;
         app.admin().show_state(&accounts, Show::all())?;
 
         let routes = Routes::new(&accounts).post::<Deposit>("deposit").post::<Withdraw>("withdraw");

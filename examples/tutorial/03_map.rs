@@ -24,23 +24,23 @@ struct Account {
     lines: Map<u64, Line>,
 }
 
-#[actor(name = "bank.Account", messages = "bank.account")]
+#[actor("account", derive(JsonSchema))]
 impl Account {
     fn new(_id: EntityId) -> Self {
         Self::default()
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn deposit(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn withdraw(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(-i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn balance(&self) -> i64 {
         self.cents
     }
@@ -59,7 +59,7 @@ impl Account {
     }
 
     /// Returns three lines with their numbers, the latest first.
-    #[message(derive(JsonSchema))]
+    #[message]
     fn statement(&self, before: Option<u64>) -> Vec<(u64, Line)> {
         self.lines.range(..before.unwrap_or(u64::MAX)).rev().take(3).collect()
     }
@@ -68,7 +68,7 @@ impl Account {
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
     casty_http::run(NodeConfig::new("127.0.0.1:8001"), async |app| {
-        let accounts = app.node().entities::<Account>("account").start().await?;
+        let accounts = app.node().entities::<Account>(Account::NAME).start().await?;
         app.admin().show_state(&accounts, Show::all())?;
 
         let routes = Routes::new(&accounts).post::<Deposit>("deposit").post::<Withdraw>("withdraw");

@@ -40,28 +40,28 @@ struct Account {
     status: Status,
 }
 
-#[actor(name = "bank.Account", messages = "bank.account")]
+#[actor("account", derive(JsonSchema))]
 impl Account {
     fn new(_id: EntityId) -> Self {
         Self::default()
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn deposit(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn withdraw(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(-i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn balance(&self) -> i64 {
         self.cents
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn set_status(&mut self, status: Status) {
         self.status = status;
     }
@@ -83,7 +83,7 @@ impl Account {
     }
 
     /// Returns three lines with their numbers, the latest first.
-    #[message(derive(JsonSchema))]
+    #[message]
     fn statement(&self, before: Option<u64>) -> Vec<(u64, Line)> {
         self.lines.range(..before.unwrap_or(u64::MAX)).rev().take(3).collect()
     }
@@ -101,16 +101,16 @@ struct Transfer {
     is_approved: bool,
 }
 
-#[actor(name = "bank.Transfer", messages = "bank.transfer")]
+#[actor("transfer", derive(JsonSchema))]
 impl Transfer {
     fn new(_id: EntityId) -> Self {
         Self { is_approved: false }
     }
 
-    #[flow(derive(JsonSchema))]
+    #[flow]
     async fn execute(flow: &mut Run<'_, Self>, from: String, to: String, cents: u32) -> Result<(), Refused> {
-        let from = flow.entity::<Account>("account", from);
-        let to = flow.entity::<Account>("account", to);
+        let from = flow.entity::<Account>(Account::NAME, from);
+        let to = flow.entity::<Account>(Account::NAME, to);
 
         flow.call(&from, Withdraw { cents }).undo(Refund { cents }).await?;
         if cents >= 1_000 {
@@ -124,7 +124,7 @@ impl Transfer {
         Ok(())
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn approve(&mut self) {
         self.is_approved = true;
     }
@@ -133,7 +133,7 @@ impl Transfer {
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
     casty_http::run(NodeConfig::new("127.0.0.1:8001"), async |app| {
-        let accounts = app.node().entities::<Account>("account").start().await?;
+        let accounts = app.node().entities::<Account>(Account::NAME).start().await?;
         app.admin().show_state(&accounts, Show::all())?;
 
         let routes = Routes::new(&accounts).post::<Deposit>("deposit").post::<Withdraw>("withdraw");
@@ -142,7 +142,7 @@ async fn main() -> std::process::ExitCode {
         let routes = routes.post::<SetStatus>("status");
         let routes = routes.find::<Balance>("with-status", Account::BY_STATUS);
 
-        let transfers = app.node().entities::<Transfer>("transfer").start().await?;
+        let transfers = app.node().entities::<Transfer>(Transfer::NAME).start().await?;
         let transfer_routes = Routes::new(&transfers).flow::<Execute>("execute").require_key();
         let transfer_routes = transfer_routes.post::<Approve>("approve");
         app.serve(Api::new(Auth::none()).add(routes).add(transfer_routes));

@@ -43,28 +43,28 @@ struct Account {
     country: Option<String>,
 }
 
-#[actor(name = "bank.Account", messages = "bank.account")]
+#[actor("account", derive(JsonSchema))]
 impl Account {
     fn new(_id: EntityId) -> Self {
         Self::default()
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn deposit(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn withdraw(&mut self, cents: u32) -> Result<i64, Refused> {
         self.book(-i64::from(cents))
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn balance(&self) -> i64 {
         self.cents
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn set_status(&mut self, status: Status) {
         self.status = status;
     }
@@ -86,7 +86,7 @@ impl Account {
     }
 
     /// Returns three lines with their numbers, the latest first.
-    #[message(derive(JsonSchema))]
+    #[message]
     fn statement(&self, before: Option<u64>) -> Vec<(u64, Line)> {
         self.lines.range(..before.unwrap_or(u64::MAX)).rev().take(3).collect()
     }
@@ -96,7 +96,7 @@ impl Account {
         self.record(i64::from(cents));
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn set_country(&mut self, country: String) {
         self.country = Some(country);
     }
@@ -109,16 +109,16 @@ struct Transfer {
     is_approved: bool,
 }
 
-#[actor(name = "bank.Transfer", messages = "bank.transfer")]
+#[actor("transfer", derive(JsonSchema))]
 impl Transfer {
     fn new(_id: EntityId) -> Self {
         Self { is_approved: false }
     }
 
-    #[flow(derive(JsonSchema))]
+    #[flow]
     async fn execute(flow: &mut Run<'_, Self>, from: String, to: String, cents: u32) -> Result<(), Refused> {
-        let from = flow.entity::<Account>("account", from);
-        let to = flow.entity::<Account>("account", to);
+        let from = flow.entity::<Account>(Account::NAME, from);
+        let to = flow.entity::<Account>(Account::NAME, to);
 
         flow.call(&from, Withdraw { cents }).undo(Refund { cents }).await?;
         if cents >= 1_000 {
@@ -132,7 +132,7 @@ impl Transfer {
         Ok(())
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn approve(&mut self) {
         self.is_approved = true;
     }
@@ -141,7 +141,7 @@ impl Transfer {
 #[tokio::main]
 async fn main() -> std::process::ExitCode {
     casty_http::run(NodeConfig::new("127.0.0.1:8001"), async |app| {
-        let accounts = app.node().entities::<Account>("account").start().await?;
+        let accounts = app.node().entities::<Account>(Account::NAME).start().await?;
         app.admin().show_state(&accounts, Show::all())?;
 
         let routes = Routes::new(&accounts).post::<Deposit>("deposit").post::<Withdraw>("withdraw");
@@ -151,13 +151,13 @@ async fn main() -> std::process::ExitCode {
         let routes = routes.find::<Balance>("with-status", Account::BY_STATUS);
         let routes = routes.post::<SetCountry>("country");
 
-        let transfers = app.node().entities::<Transfer>("transfer").start().await?;
+        let transfers = app.node().entities::<Transfer>(Transfer::NAME).start().await?;
         let transfer_routes = Routes::new(&transfers).flow::<Execute>("execute").require_key();
         let transfer_routes = transfer_routes.post::<Approve>("approve");
         app.serve(Api::new(Auth::none()).add(routes).add(transfer_routes));
 
         let sink = PostgresSink::connect(&std::env::var("REPORTS")?).await?;
-        app.node().mirror("reports", sink).add(JsonLines::of::<Account>("account")).start().await?;
+        app.node().mirror("reports", sink).add(JsonLines::of::<Account>(Account::NAME)).start().await?;
         Ok(())
     })
     .await
@@ -172,8 +172,8 @@ mod tests {
     #[tokio::test]
     async fn a_transfer_without_approval_is_refunded_after_a_day() -> Result<(), BoxError> {
         let cluster = TestCluster::start().await;
-        let accounts = cluster.entities::<Account>("account").await;
-        let transfers = cluster.entities::<Transfer>("transfer").await;
+        let accounts = cluster.entities::<Account>(Account::NAME).await;
+        let transfers = cluster.entities::<Transfer>(Transfer::NAME).await;
         let ann = accounts.entity("ann");
         ann.deposit(5_000).await?;
 
@@ -191,7 +191,7 @@ mod tests {
     #[tokio::test]
     async fn the_index_follows_the_status() -> Result<(), BoxError> {
         let cluster = TestCluster::start().await;
-        let accounts = cluster.entities::<Account>("account").await;
+        let accounts = cluster.entities::<Account>(Account::NAME).await;
         accounts.entity("ann").set_status(Status::Frozen).await?;
         accounts.entity("bob").set_status(Status::Frozen).await?;
         accounts.entity("ann").set_status(Status::Open).await?;

@@ -41,7 +41,8 @@ pub(crate) fn without_code_blocks(page: &str) -> String {
 
 /// Returns whether rustdoc takes a block with this `info` for Rust.
 pub(crate) fn is_rust(info: &str) -> bool {
-    info.split(',').all(|word| ["", "rust", "no_run", "ignore", "compile_fail", "should_panic"].contains(&word))
+    let known = ["", "rust", "no_run", "ignore", "compile_fail", "should_panic", "standalone_crate"];
+    info.split(',').all(|word| known.contains(&word))
 }
 
 /// Returns whether rustdoc hides this line of an example.

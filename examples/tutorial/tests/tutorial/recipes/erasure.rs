@@ -9,7 +9,7 @@ struct Customer {
     email: String,
 }
 
-#[actor(name = "recipes.Customer", messages = "recipes.customer")]
+#[actor("customer")]
 impl Customer {
     fn new(_id: EntityId) -> Self {
         Self { email: String::new() }
@@ -26,7 +26,7 @@ struct Order {
     customer: String,
 }
 
-#[actor(name = "recipes.Order", messages = "recipes.order")]
+#[actor("order")]
 impl Order {
     fn new(_id: EntityId) -> Self {
         Self { customer: String::new() }
@@ -42,9 +42,9 @@ impl Order {
 async fn erase(node: &Node, orders: &Entities<Order>, customer: &str) -> Result<Vec<RemainsKind>, BoxError> {
     let monitor = node.monitor();
     for order in orders.index(Order::BY_CUSTOMER).at(customer).all().await? {
-        monitor.erase("order", order.id.as_str(), &[]).await?;
+        monitor.erase(Order::NAME, order.id.as_str(), &[]).await?;
     }
-    let remains = monitor.erase("customer", customer, &[customer]).await?;
+    let remains = monitor.erase(Customer::NAME, customer, &[customer]).await?;
     Ok(remains.iter().map(|rows| rows.kind).collect())
 }
 
@@ -52,8 +52,8 @@ async fn erase(node: &Node, orders: &Entities<Order>, customer: &str) -> Result<
 async fn nothing_is_left_after_the_keys_have_expired() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
     let node = &cluster.node();
-    let customers = cluster.entities::<Customer>("customer").await;
-    let orders = cluster.entities::<Order>("order").await;
+    let customers = cluster.entities::<Customer>(Customer::NAME).await;
+    let orders = cluster.entities::<Order>(Order::NAME).await;
     orders.entity("order-1").place("k7qz2xw9".to_owned()).await?;
     orders.entity("order-2").place("m3vd8rt4".to_owned()).await?;
 

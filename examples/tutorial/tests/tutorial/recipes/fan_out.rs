@@ -8,7 +8,7 @@ struct Inbox {
     texts: Vec<String>,
 }
 
-#[actor(name = "recipes.Inbox", messages = "recipes.inbox")]
+#[actor("inbox")]
 impl Inbox {
     fn new(_id: EntityId) -> Self {
         Self { texts: Vec::new() }
@@ -30,7 +30,7 @@ struct Channel {
     members: Map<u64, String>,
 }
 
-#[actor(name = "recipes.Channel", messages = "recipes.channel")]
+#[actor("channel")]
 impl Channel {
     fn new(_id: EntityId) -> Self {
         Self { members: Map::new() }
@@ -48,7 +48,7 @@ impl Channel {
         let Some(&(last, _)) = members.last() else { return };
         let mut deliveries = Vec::new();
         for (_, member) in members {
-            deliveries.push((flow.entity::<Inbox>("inbox", member), Deliver { text: text.clone() }));
+            deliveries.push((flow.entity::<Inbox>(Inbox::NAME, member), Deliver { text: text.clone() }));
         }
         flow.calls("deliver", 20, deliveries).await;
         flow.again(Announce { text, from: last + 1 }).await
@@ -58,8 +58,8 @@ impl Channel {
 #[tokio::test]
 async fn each_member_gets_the_text_once() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
-    let channels = cluster.entities::<Channel>("channel").await;
-    let inboxes = cluster.entities::<Inbox>("inbox").await;
+    let channels = cluster.entities::<Channel>(Channel::NAME).await;
+    let inboxes = cluster.entities::<Inbox>(Inbox::NAME).await;
     for member in 0..150 {
         channels.entity("news").join(member.to_string()).await?;
     }

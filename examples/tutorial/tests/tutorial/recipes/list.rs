@@ -28,7 +28,7 @@ async fn list(tickets: &Entities<Ticket>, team: &str, before: u64) -> Result<(us
     Ok((count, summaries))
 }
 
-#[actor(name = "recipes.Ticket", messages = "recipes.ticket")]
+#[actor("ticket")]
 impl Ticket {
     fn new(_id: EntityId) -> Self {
         Self::default()
@@ -53,7 +53,7 @@ impl Ticket {
 #[tokio::test]
 async fn the_pages_and_the_count_have_the_open_tickets_of_one_team() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
-    let tickets = cluster.entities::<Ticket>("ticket").await;
+    let tickets = cluster.entities::<Ticket>(Ticket::NAME).await;
     let filed = [("web", "login"), ("web", "logo"), ("webshop", "cart"), ("web", "font"), ("web", "menu")];
     for ((team, title), number) in filed.into_iter().zip(1_u64..) {
         tickets.entity(number.to_string()).file(team.to_owned(), number, title.to_owned()).await?;

@@ -11,7 +11,7 @@ struct Books {
     closed_days: u32,
 }
 
-#[actor(name = "recipes.Books", messages = "recipes.books")]
+#[actor("books")]
 impl Books {
     fn new(_id: EntityId) -> Self {
         Self { closed_days: 0 }
@@ -37,7 +37,7 @@ impl Books {
 async fn the_job_runs_once_a_night_without_a_caller() -> Result<(), BoxError> {
     // A fixed date keeps the test away from daylight saving changes.
     let cluster = TestCluster::start().at(UNIX_EPOCH + 20_000 * DAY).await;
-    let books = cluster.singleton::<Books>("books").await;
+    let books = cluster.singleton::<Books>(Books::NAME).await;
     cluster.advance(DAY).await;
     cluster.restart().await;
     cluster.advance(2 * DAY).await;

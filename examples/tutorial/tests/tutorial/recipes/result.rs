@@ -15,13 +15,13 @@ struct Parcel {
     label: Option<String>,
 }
 
-#[actor(name = "recipes.Parcel", messages = "recipes.parcel")]
+#[actor("parcel", derive(JsonSchema))]
 impl Parcel {
     fn new(_id: EntityId) -> Self {
         Self { label: None }
     }
 
-    #[flow(derive(JsonSchema), keep = "7d")]
+    #[flow(keep = "7d")]
     async fn ship(flow: &mut Run<'_, Self>, grams: u32) -> Result<String, String> {
         let answer = flow.attempt("label", Retry::forever(), |attempt| buy_label(attempt.key.to_string(), grams)).await;
         let label = answer.map_err(|gave_up| gave_up.to_string())?.ok_or("too heavy")?;
@@ -37,7 +37,7 @@ fn api(parcels: &Entities<Parcel>, auth: Auth) -> Api {
 #[tokio::test]
 async fn a_caller_gets_the_result_at_once_or_later() -> Result<(), BoxError> {
     let node = super::node().await?;
-    let parcels = node.entities::<Parcel>("parcel").start().await?;
+    let parcels = node.entities::<Parcel>(Parcel::NAME).start().await?;
     let server = super::serve(api(&parcels, Auth::none())).await?;
 
     let headers = [JSON, "Idempotency-Key: form-17", "Prefer: wait=20"];

@@ -12,7 +12,7 @@ struct Sensor {
     readings: Map<u64, (SystemTime, i32)>,
 }
 
-#[actor(name = "recipes.Sensor", messages = "recipes.sensor")]
+#[actor("sensor")]
 impl Sensor {
     fn new(_id: EntityId) -> Self {
         Self { readings: Map::new() }
@@ -48,7 +48,7 @@ impl Sensor {
 #[tokio::test]
 async fn old_readings_go_and_recent_ones_stay() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
-    let sensor = cluster.entities::<Sensor>("sensor").await.entity("roof");
+    let sensor = cluster.entities::<Sensor>(Sensor::NAME).await.entity("roof");
     for degrees in 0..1_001 {
         sensor.record(degrees).await?;
     }

@@ -14,18 +14,18 @@ fn tenant_of(id: &str) -> &str {
     id.split_once(':').map_or("", |(tenant, _)| tenant)
 }
 
-#[actor(name = "recipes.Invoice", messages = "recipes.invoice")]
+#[actor("invoice", derive(JsonSchema))]
 impl Invoice {
     fn new(id: EntityId) -> Self {
         Self { tenant: tenant_of(id.as_str()).to_owned(), cents: 0 }
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn issue(&mut self, cents: u32) {
         self.cents = cents;
     }
 
-    #[message(derive(JsonSchema))]
+    #[message]
     fn total(&self) -> u32 {
         self.cents
     }
@@ -46,7 +46,7 @@ async fn a_tenant_reaches_only_its_own_invoices() -> Result<(), BoxError> {
     let tokens = tempfile::NamedTempFile::new()?;
     std::fs::write(&tokens, "acme 0123456789abcdef\nglobex fedcba9876543210\n")?;
     let node = super::node().await?;
-    let invoices = node.entities::<Invoice>("invoice").start().await?;
+    let invoices = node.entities::<Invoice>(Invoice::NAME).start().await?;
     let server = super::serve(api(&invoices, Auth::token_file(tokens.path())?)).await?;
     call(server, "POST /invoice/acme:17/issue", &[ACME, JSON], r#"{"cents": 900}"#).await.ok();
     call(server, "POST /invoice/globex:17/issue", &[GLOBEX, JSON], r#"{"cents": 50}"#).await.ok();

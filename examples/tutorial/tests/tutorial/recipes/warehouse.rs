@@ -12,7 +12,7 @@ struct Till {
     sales: Map<u64, u32>,
 }
 
-#[actor(name = "recipes.Till", messages = "recipes.till")]
+#[actor("till")]
 impl Till {
     fn new(_id: EntityId) -> Self {
         Self { sales: Map::new() }
@@ -55,11 +55,11 @@ impl Sink for Warehouse {
 async fn earlier_and_later_sales_arrive() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
     let node = cluster.node();
-    let tills = cluster.entities::<Till>("till").await;
+    let tills = cluster.entities::<Till>(Till::NAME).await;
     let warehouse = Warehouse::default();
 
     tills.entity("north").sell(250).await?;
-    let mirror = node.mirror("sales", warehouse.clone()).add(JsonLines::of::<Till>("till")).start().await?;
+    let mirror = node.mirror("sales", warehouse.clone()).add(JsonLines::of::<Till>(Till::NAME)).start().await?;
     tills.entity("north").sell(400).await?;
     mirror.caught_up().await?;
     assert_eq!(warehouse.facts(), ["north/0 = 250", "north/1 = 400"]);

@@ -11,7 +11,7 @@ struct Bill {
     paid_cents: u64,
 }
 
-#[actor(name = "recipes.Bill", messages = "recipes.bill")]
+#[actor("bill")]
 impl Bill {
     fn new(_id: EntityId) -> Self {
         Self { paid_cents: 0 }
@@ -39,7 +39,7 @@ async fn on_payment(bills: &Entities<Bill>, event_id: &str, bill: &str, cents: u
 #[tokio::test]
 async fn an_event_counts_once_even_if_it_is_redelivered_days_later() -> Result<(), BoxError> {
     let cluster = TestCluster::start().await;
-    let bills = cluster.entities::<Bill>("bill").await;
+    let bills = cluster.entities::<Bill>(Bill::NAME).await;
     assert_eq!(on_payment(&bills, "event-1", "may", 900).await, 200);
 
     cluster.restart().await;
