@@ -14,7 +14,8 @@ use super::{Caller, CompletingFuture, Guard, Ledger, Opening, RunKey, RunRow, St
 use crate::base::{CallContext, Lineage, Work, may_log};
 use crate::codec::tag_of_version;
 
-/// The room that a record has for contexts, beside its own limit. It holds the largest ones for all posts of a handler.
+/// The room that a record has for contexts, beside its own limit. It holds the largest ones for 1,024 posts, and
+/// usual ones for all posts of a handler. With more room, a record that also changes maps could outgrow a log entry.
 const CONTEXT_ROOM_MAX: usize = 1 << 20;
 
 impl Ledger {

@@ -9,13 +9,17 @@ use std::time::SystemTime;
 pub(crate) use self::row::{Address, Chain, Claim, FollowUp, PostGuard, PostRange, Source, StoredPost};
 use super::guard::Effect;
 use super::{
-    Caller, Closed, History, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload,
+    Caller, Closed, EFFECT_BYTES_MAX, History, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation,
+    Own, Payload,
 };
 use super::{Refusal, Route, Rule, Seed, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
 use crate::base::{CallContext, Level};
 
-/// The most posts of one handler.
-const POSTS_MAX: usize = 1_024;
+/// The most posts of one handler. An empty outbox takes that many for one target, so more could wait for room forever.
+const POSTS_MAX: usize = 6_144;
+
+/// A fan-out of a flow adds no further item to a record with this many posts.
+const ITEM_POSTS_MAX: usize = 1_024;
 
 /// The largest message of a post, in bytes.
 const POST_BYTES_MAX: usize = 1 << 20;
@@ -70,7 +74,7 @@ impl Ledger {
     /// Works like [`post`](Self::post), for a message that has its seed already or needs none.
     pub(super) fn post_seeded(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
         let post = self.checked_post(to, message, millis(now))?;
-        if !self.may_post() {
+        if self.posts_made() >= POSTS_MAX {
             return Err(Rule::Posts { max: POSTS_MAX as u64 }.into());
         }
         self.draft().own.posts.push(post);
@@ -83,9 +87,13 @@ impl Ledger {
         self.addressed(to, message, now)
     }
 
-    /// Returns whether the running handler may make one more post.
+    /// Returns whether a fan-out may add the post of one more item to the next record.
     pub(super) fn may_post(&self) -> bool {
-        self.draft.as_ref().is_none_or(|draft| draft.own.posts.len() < POSTS_MAX)
+        self.posts_made() < ITEM_POSTS_MAX
+    }
+
+    fn posts_made(&self) -> usize {
+        self.draft.as_ref().map_or(0, |draft| draft.own.posts.len())
     }
 
     /// Returns about how many bytes the operations and the posts of the next record have so far.
@@ -111,7 +119,7 @@ impl Ledger {
 
     /// Returns whether the running handler has made a post.
     pub(super) fn has_posted(&self) -> bool {
-        self.draft.as_ref().is_some_and(|draft| !draft.own.posts.is_empty())
+        self.posts_made() > 0
     }
 
     pub(super) fn drop_last_post(&mut self) {
@@ -205,6 +213,9 @@ impl Ledger {
             self.push(Operation::put(Space::Posts, "", post.since, content));
         }
         if !self.rows()?.has_room(&claims, maker) {
+            // Posts that fit into no record would otherwise wait for room forever.
+            let bytes = self.drafted().map(Operation::bytes).sum();
+            Refusal::check_size(Payload::State, bytes, EFFECT_BYTES_MAX + self.room_of_contexts())?;
             return Err(Unsealed::OutboxFull);
         }
         self.draft().own.claims = claims;

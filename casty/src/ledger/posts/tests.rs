@@ -60,8 +60,8 @@ fn the_room_for_posts_depends_on_what_their_handler_consumes() {
 #[test]
 fn one_post_too_many_refuses_all_of_them_for_good() {
     play(&[
-        (Post(1_025), ""),
-        (Record, "Refused(Invalid(Posts { max: 1024 }))"),
+        (Post(6_145), ""),
+        (Record, "Refused(Invalid(Posts { max: 6144 }))"),
         (Post(1), ""),
         (Record, "post Pay to bob"),
     ]);

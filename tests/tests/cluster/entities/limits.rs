@@ -79,7 +79,7 @@ impl Greedy {
             "REMINDER_BYTES_MAX" => ctx.remind("name", later, Hear(text(64 << 10))),
             "PERIOD_MIN" => ctx.remind("name", When::every(Duration::from_millis(999)), Hear(text(0))),
             "POST_BYTES_MAX" => ctx.post(&other, Hear(text(1 << 20))),
-            "POSTS_MAX" => (0..1_025).for_each(|_| ctx.post(&other, Hear(text(0)))),
+            "POSTS_MAX" => (0..6_145).for_each(|_| ctx.post(&other, Hear(text(0)))),
             other => panic!("no request exceeds `{other}`; add one, or name the test that does"),
         }
     }
