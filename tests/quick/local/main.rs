@@ -22,6 +22,7 @@ mod losses;
 mod namespaces;
 mod node_instruments;
 mod order;
+mod over_limit;
 mod overflow;
 mod pools;
 mod references;

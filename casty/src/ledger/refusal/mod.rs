@@ -1,8 +1,10 @@
-//! Why a request was not applied. Only this folder writes the sentence of a refusal, and only [`wire`] reads one.
+//! Why a request was not applied. Only this folder writes the sentence of a refusal, and only [`wire`] and
+//! [`limits`] read one.
 //!
 //! Texts in the fields are [escaped](crate::base::label) when the refusal is made, so a sentence reads back as the same value.
 
 mod flows;
+mod limits;
 mod payload;
 mod wire;
 

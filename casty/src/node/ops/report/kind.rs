@@ -167,4 +167,6 @@ pub enum FindingKind {
     DiskDamaged,
     /// A node has replaced its damaged data in the last day.
     DiskRepaired,
+    /// Reminders, posts or flows fail because they exceed a limit.
+    WorkOverLimit,
 }

@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::future::join;
+
 use super::Surveyor;
 use crate::base::{CollectTree, NodeKey, SharedSort, label, line};
 use crate::entity::controls::Rank;
 use crate::ledger::millis;
 use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::Stay;
+use crate::node::ops::monitor::health::over_limit::work_over_limit;
 use crate::node::ops::monitor::health::secrets::refused_by;
 use crate::node::ops::monitor::health::survey::Survey;
 use crate::node::ops::monitor::inspect::audit::AuditRecord;
@@ -22,9 +25,9 @@ impl Surveyor {
             return self.report_alone().await;
         };
 
-        let survey = self.survey(&topology).await;
+        let (mut survey, stuck) = join(self.survey(&topology), self.stuck.fresh_count()).await;
+        survey.over_limit = work_over_limit(&self.stuck.last());
         self.watches.history.record();
-        let stuck = self.stuck.count();
         let mut report = self.empty_report(survey.health(stuck.unwrap_or_default()));
 
         let names = self.entity_types.all_shards().into_iter().map(|(tag, name, _)| (tag, name)).collect_tree();

@@ -52,6 +52,7 @@ impl Survey<'_> {
         findings.extend(self.left_out_findings());
         findings.extend(self.lost_outcomes());
         findings.extend(self.failing_calls());
+        findings.extend(self.over_limit.clone());
         findings.extend(self.fault_findings());
         findings.extend(self.archive.iter().cloned());
         findings.extend(self.mirrors().iter().flat_map(|(name, figures)| figures.findings(name)));

@@ -12,6 +12,7 @@ mod links;
 mod look_ups;
 mod mirrors;
 mod outcomes;
+pub(super) mod over_limit;
 pub(super) mod secrets;
 mod slow_links;
 pub(super) mod survey;

@@ -42,6 +42,8 @@ pub(crate) struct Survey<'a> {
     pub(super) newer: Vec<Newer>,
     /// A handler for which stuck work waits.
     pub(crate) missing_handler: Option<String>,
+    /// The finding about stuck work that exceeds a limit.
+    pub(crate) over_limit: Option<Finding>,
     /// The findings about the archive.
     pub(crate) archive: Vec<Finding>,
     pub(crate) disks: Arc<KnownDisks>,
@@ -218,6 +220,7 @@ impl<'a> Survey<'a> {
             controls: Vec::new(),
             newer: Vec::new(),
             missing_handler: None,
+            over_limit: None,
             archive: Vec::new(),
             disks: Arc::default(),
             failed_backup: None,

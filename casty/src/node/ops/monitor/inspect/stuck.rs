@@ -3,9 +3,12 @@
 use std::cmp::Reverse;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::Inspectors;
 use super::recount::Recount;
@@ -18,6 +21,9 @@ use crate::ledger::{RunKey, StoredMessage, millis};
 use crate::node::core::Core;
 use crate::node::ops::report::{MonitorError, unread};
 use crate::state::ShowFields;
+
+/// How long a report waits for a new listing.
+const LISTING_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// The stuck work of all entity types.
 #[derive(Clone, Debug, Serialize)]
@@ -248,15 +254,37 @@ impl StuckWork {
 
     /// Returns the count of the last listing, and begins the next one if it is due.
     pub(crate) fn count(self: &Arc<Self>) -> Option<StuckCount> {
-        let mut listing = self.listing.lock();
-        if !self.core.readiness().stops() && listing.recount.begin() {
-            let work = self.clone();
-            self.core.tasks().spawn(async move {
-                let (.., errors) = work.scan().await;
-                work.listing.lock().recount.end(errors.is_empty());
-            });
+        self.begin_listing();
+        self.last_count()
+    }
+
+    /// Works like [`count`](Self::count), but waits a moment for a listing that it begins. A node that is seldom asked
+    /// has no earlier one, or an old one.
+    pub(crate) async fn fresh_count(self: &Arc<Self>) -> Option<StuckCount> {
+        if let Some(ended) = self.begin_listing() {
+            _ = timeout(LISTING_WAIT_MAX, ended).await;
         }
-        listing.stuck.as_ref().map(|(_, count)| *count)
+        self.last_count()
+    }
+
+    fn last_count(&self) -> Option<StuckCount> {
+        self.listing.lock().stuck.as_ref().map(|(_, count)| *count)
+    }
+
+    /// Begins a listing if one is due, and returns a receiver for its end.
+    fn begin_listing(self: &Arc<Self>) -> Option<oneshot::Receiver<()>> {
+        if self.core.readiness().stops() || !self.listing.lock().recount.begin() {
+            return None;
+        }
+
+        let (end, ended) = oneshot::channel();
+        let work = self.clone();
+        self.core.tasks().spawn(async move {
+            let (.., errors) = work.scan().await;
+            work.listing.lock().recount.end(errors.is_empty());
+            _ = end.send(());
+        });
+        Some(ended)
     }
 
     pub(crate) fn handle_of(&self, stuck: &StuckReport) -> Result<Stuck, MonitorError> {
