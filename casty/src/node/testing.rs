@@ -48,10 +48,10 @@ impl Node {
         declared
     }
 
-    /// Returns whether a send or a post is not handled yet, or a reminder is due or waits for another attempt.
+    /// Returns whether a send, a post or the read of a stream is not handled yet, or a reminder is due or waits for another attempt.
     pub(crate) fn has_work(&self) -> io::Result<bool> {
         let now = millis(self.env().now());
-        let mut has_work = self.open_sends() > 0;
+        let mut has_work = self.open_sends() > 0 || self.open_stream_reads() > 0;
         for table in self.tables() {
             table.visit_keys(&rows_prefix(Space::Posts, None), &mut |_| {
                 has_work = true;
@@ -69,6 +69,16 @@ impl Node {
     /// Returns the number of sends that are not handled yet.
     pub(crate) fn open_sends(&self) -> u64 {
         self.inner.core.router().open_sends().count()
+    }
+
+    /// Returns the number of subscriptions and followed entities with a read under way.
+    pub(crate) fn open_stream_reads(&self) -> usize {
+        self.inner.core.router().stream_activity().open_rounds()
+    }
+
+    /// Lets subscriptions and followers read their changes now. Returns whether any of them had paused.
+    pub(crate) fn end_stream_pauses(&self) -> bool {
+        self.inner.core.router().stream_activity().end_pauses()
     }
 
     /// Returns the reminders and posts that are due or have failed, within the limits of [`Entities::stuck`](crate::entity::Entities::stuck).

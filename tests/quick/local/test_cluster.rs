@@ -5,11 +5,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use casty::data::{Cursor, Followed, Map, Page};
 use casty::durable::{StuckKind, When};
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
 use casty::testkit::TestCluster;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 const MS: Duration = Duration::from_millis(1);
@@ -27,16 +29,17 @@ struct World {
     failures: AtomicU32,
 }
 
-#[persistent(except(calls))]
+#[persistent(except(calls), maps(lines))]
 struct Diary {
     notes: Vec<String>,
+    lines: Map<u64, u32>,
     calls: u32,
 }
 
 #[actor(name = "kit.Diary", messages = "kit.diary")]
 impl Diary {
     fn new(_: EntityId) -> Self {
-        Self { notes: Vec::new(), calls: 0 }
+        Self { notes: Vec::new(), lines: Map::new(), calls: 0 }
     }
 
     fn on_stop(&mut self, ctx: &mut Ctx<Self>) {
@@ -116,6 +119,30 @@ impl Diary {
     #[message]
     fn notes(&self) -> Vec<String> {
         self.notes.clone()
+    }
+
+    #[message]
+    fn write_lines(&mut self, count: u32) {
+        for line in 0..count {
+            self.lines.push(line);
+        }
+    }
+
+    #[message]
+    async fn count_lines(&self, takes: Duration) -> usize {
+        sleep(takes).await;
+        self.lines.len()
+    }
+
+    #[message]
+    async fn lines_since(&self, from: u64, takes: Duration) -> Page<u32> {
+        sleep(takes).await;
+        self.lines.page(from, 2)
+    }
+
+    #[message]
+    fn misread(&self) {
+        std::panic::resume_unwind(Box::new("no glasses"));
     }
 
     #[message]
@@ -255,6 +282,60 @@ async fn settling_waits_for_calls_sends_and_retries_but_not_for_later_reminders(
     test.cluster.settle().await;
     test.expect(&[0, 1, 3].map(|second| ("attempt", MINUTE * 6 + SECOND * second)));
     assert_eq!(test.elapsed(), MINUTE * 6 + SECOND * 3);
+}
+
+/// Lets a task subscribe to the number of lines, and returns its copy.
+fn subscribed_lines(diaries: &Entities<Diary>, takes: Duration) -> watch::Receiver<usize> {
+    let (sender, copy) = watch::channel(0);
+    let mut counts = diaries.subscribe("ann", CountLines { takes });
+    tokio::spawn(async move {
+        while let Some(Ok(count)) = counts.next().await {
+            sender.send_replace(count);
+        }
+    });
+    copy
+}
+
+/// Lets a task follow the lines, and returns how many it has got.
+fn followed_lines(diaries: &Entities<Diary>, takes: Duration) -> watch::Receiver<usize> {
+    let (sender, copy) = watch::channel(0);
+    let mut lines = diaries.follow("ann", Cursor::START, move |from| LinesSince { from, takes });
+    tokio::spawn(async move {
+        while let Some(Ok(Followed::Entry { .. })) = lines.next().await {
+            sender.send_modify(|count| *count += 1);
+        }
+    });
+    copy
+}
+
+#[tokio::test]
+async fn settling_waits_for_subscriptions_and_followers() {
+    for start in [subscribed_lines, followed_lines] {
+        for takes in [Duration::ZERO, MS * 200] {
+            let test = Test::start().await;
+            let copy = start(&test.diaries, takes);
+            for round in 1..=5 {
+                test.diaries.entity("ann").write_lines(9).await.unwrap();
+                test.cluster.settle().await;
+                assert_eq!(*copy.borrow(), round * 9, "{takes:?}");
+            }
+            assert_eq!(test.elapsed().is_zero(), takes.is_zero(), "only a slow read takes time");
+        }
+    }
+}
+
+#[tokio::test]
+async fn settling_does_not_wait_for_a_stream_that_fails_or_is_not_polled() {
+    let test = Test::start().await;
+    let mut failing = test.diaries.subscribe("bob", Misread);
+    tokio::spawn(async move { while failing.next().await.is_some() {} });
+    let mut unread = test.diaries.subscribe("ann", Notes);
+    unread.next().await.unwrap().unwrap();
+
+    test.diaries.entity("ann").note("new".to_owned()).await.unwrap();
+    test.cluster.settle().await;
+    assert_eq!(test.elapsed(), Duration::ZERO);
+    assert_eq!(unread.next().await.unwrap().unwrap(), ["new"]);
 }
 
 #[tokio::test]

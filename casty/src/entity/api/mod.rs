@@ -13,5 +13,6 @@ mod partial;
 mod post;
 pub(super) mod runs;
 mod shared_reads;
+pub(super) mod stream_activity;
 pub(super) mod stuck;
 pub(super) mod subscribe;

@@ -164,6 +164,7 @@ impl Reader {
             (queue.changes, reads)
         };
 
+        let _under_way = self.path.router.feeds.activity.begin_round();
         let sending = stream::iter(reads).for_each_concurrent(SHARED_READS_MAX, |((tag, body), result)| async move {
             // Its followers may have left during the earlier reads.
             if Arc::strong_count(&result) > 1 {

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::handle::EntityPath;
 use super::shared_reads::FollowedEntities;
+use super::stream_activity::StreamActivity;
 use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
 use crate::base::{EntityId, Level, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
@@ -125,6 +126,7 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 pub(in crate::entity) struct Feeds {
     registry: Mutex<Registry>,
     pub(super) followed: FollowedEntities,
+    pub(in crate::entity) activity: StreamActivity,
     created: Instant,
 }
 
@@ -173,6 +175,7 @@ impl Feeds {
         Self {
             registry: Mutex::new(Registry { numbered, ..Registry::default() }),
             followed: FollowedEntities::default(),
+            activity: StreamActivity::default(),
             created: Instant::now(),
         }
     }
@@ -316,6 +319,7 @@ impl Feed {
                 () = may_have_missed => false,
                 () = sleep_until(look_at) => false,
             };
+            let under_way = router.feeds.activity.begin_round();
             let is_unchanged = if is_notified && matches!(question, Question::Run(..)) {
                 // The run has most likely ended, and then needs no further note. Otherwise the next round makes one at once.
                 look_at = Instant::now();
@@ -343,8 +347,7 @@ impl Feed {
                     round = Some(demand.begun);
                 }
             });
-            // A run ends only once, so its feed cannot be woken too often.
-            let mut pause = matches!(question, Question::Message(..) | Question::Change).then_some(ROUND_PERIOD_MIN);
+            let mut has_failed = false;
             if let Some(round) = round {
                 let answer = match question {
                     Question::Message(tag, body) => path.read(*tag, body.to_vec()).await,
@@ -354,15 +357,20 @@ impl Feed {
                 let answer = answer.map(Bytes::from);
                 if answer.is_err() {
                     // A read that panics restarts its entity, and that can be a change.
-                    (noted, look_at, pause) = (noted + 1, Instant::now(), Some(POLL_PERIOD));
+                    (noted, look_at, has_failed) = (noted + 1, Instant::now(), true);
                 }
                 self.publish(round, answer);
             }
+            drop(under_way);
             if router.is_closed() {
                 return;
             }
-            if let Some(pause) = pause {
-                sleep(pause).await;
+
+            match question {
+                _ if has_failed => sleep(POLL_PERIOD).await,
+                Question::Message(..) | Question::Change => router.feeds.activity.pause(ROUND_PERIOD_MIN).await,
+                // A run ends only once, so its feed cannot be woken too often.
+                Question::Run(..) => {}
             }
         }
     }

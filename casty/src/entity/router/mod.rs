@@ -447,6 +447,12 @@ impl Router {
         &self.open_sends
     }
 
+    /// Returns what the subscriptions and followers of this process are doing.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn stream_activity(&self) -> &super::api::stream_activity::StreamActivity {
+        &self.feeds.activity
+    }
+
     /// Accepts only the requests of entities' handlers from now on, so that the open sends come to an end.
     pub(crate) fn begin_to_close(&self, why: &str) {
         let _ = self.closing.set(why.to_owned());

@@ -18,9 +18,10 @@ pub struct StuckError {
 #[derive(Clone, Copy)]
 pub(super) enum Cause {
     Failed,
-    /// Work is left after the time for settling, including this number of sends.
+    /// Work is left after the time for settling, including this number of sends, and of reads by streams.
     Unfinished {
         sends: u64,
+        reads: usize,
     },
     Endless,
 }
@@ -30,7 +31,7 @@ impl StuckError {
         Self { cause, work }
     }
 
-    /// Returns the reminders and posts that are stuck. It is empty if only sends are.
+    /// Returns the reminders and posts that are stuck. It is empty if only sends or streams are.
     pub fn work(&self) -> &[Stuck] {
         &self.work
     }
@@ -42,7 +43,7 @@ impl fmt::Display for StuckError {
             Cause::Failed => "the last attempt of this work has failed",
             Cause::Unfinished { .. } => "this work has not ended within an hour",
             Cause::Endless => {
-                "work causes more work while no time passes; look for a ring of posts or sends, and for a reminder that sets itself for now"
+                "work causes more work while no time passes; look for a ring of posts or sends, for a reminder that sets itself for now, and for a subscriber that always writes"
             }
         })?;
         for stuck in self.work.iter().take(LINES_MAX) {
@@ -51,8 +52,11 @@ impl fmt::Display for StuckError {
         if self.work.len() > LINES_MAX {
             write!(f, "\n  and {} more", self.work.len() - LINES_MAX)?;
         }
-        if let Cause::Unfinished { sends: sends @ 1.. } = self.cause {
+        if let Cause::Unfinished { sends: sends @ 1.., .. } = self.cause {
             write!(f, "\n  sends that are not handled: {sends}")?;
+        }
+        if let Cause::Unfinished { reads: reads @ 1.., .. } = self.cause {
+            write!(f, "\n  streams whose read is not answered: {reads}")?;
         }
         Ok(())
     }

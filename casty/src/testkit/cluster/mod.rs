@@ -140,6 +140,9 @@ impl TestCluster {
     /// [`complete_later`](crate::Ctx::complete_later) calls. Flows run up to their next `until` or `sleep`, or to the delay
     /// after a failed attempt or undo. It does not wait for later reminders, for timers, or for other futures.
     ///
+    /// Each [subscription](Entities::subscribe) and [follower](Entities::follow) that a task is polling gets the latest
+    /// state, unless its last read has failed and it waits to retry.
+    ///
     /// Time passes only while this work sleeps or waits for its next attempt, and for one hour at most.
     ///
     /// # Panics
@@ -163,11 +166,16 @@ impl TestCluster {
             loop {
                 progress.finish_instant().await.map_err(|Endless| self.stuck(Cause::Endless))?;
                 if !readable(self.node.has_work()) {
+                    // A stream pauses after each read, and may have a change to catch up with.
+                    if self.node.end_stream_pauses() {
+                        continue;
+                    }
                     return Ok(());
                 }
                 let waited = begun.elapsed();
                 if waited >= SETTLE_MAX {
-                    return Err(self.stuck(Cause::Unfinished { sends: self.node.open_sends() }));
+                    let (sends, reads) = (self.node.open_sends(), self.node.open_stream_reads());
+                    return Err(self.stuck(Cause::Unfinished { sends, reads }));
                 }
                 // A send to an actor that is no entity ends without a turn of a region.
                 let pause = (waited / 8).max(Duration::from_millis(10)).min(SETTLE_MAX - waited);
