@@ -4,6 +4,7 @@ use casty::data::{Map, Page};
 use casty::prelude::*;
 use casty_http::{Api, Auth, Call, Callers, Routes};
 use schemars::JsonSchema;
+use serde_json::json;
 
 use crate::bank::{self, Served};
 use crate::client::{Connection, call, in_time, request};
@@ -32,7 +33,7 @@ impl Room {
         }
     }
 
-    #[message]
+    #[message(derive(JsonSchema))]
     fn since(&self, from: u64) -> Page<Line> {
         self.lines.page(from, 2)
     }
@@ -48,6 +49,8 @@ async fn start() -> (Node, EntityRef<Room>, Served) {
     let rooms = in_time(node.entities::<Room>("room").start()).await.unwrap();
     let routes = Routes::new(&rooms)
         .follow("feed", |from| Since { from })
+        .allow(Callers::owner())
+        .get::<Since>("lines")
         .allow(Callers::owner())
         .follow("picky", |from| UnlessEmpty { from })
         .allow(Callers::owner());
@@ -125,4 +128,23 @@ async fn a_route_checks_its_caller_and_its_cursor_and_is_described() {
     assert_eq!(names, ["id", "from", "Last-Event-ID"]);
     let data = &operation["responses"]["200"]["content"]["text/event-stream"]["schema"]["x-event-data"];
     assert_eq!(data["prefixItems"][1]["$ref"], "#/components/schemas/Line");
+}
+
+#[tokio::test]
+async fn a_get_returns_one_page_and_where_the_next_one_starts() {
+    let (_node, room, served) = start().await;
+    for text in ["a", "b", "c"] {
+        room.say(Line(text.to_owned(), 0.5)).await.unwrap();
+    }
+    let first = served.get("/room/ann/lines?from=0").await.json();
+    assert_eq!(first["entries"], json!([[0, ["a", 0.5]], [1, ["b", 0.5]]]));
+    assert_eq!([&first["extent"]["next"], &first["extent"]["end"]], [2, 3]);
+    let last = served.get("/room/ann/lines?from=2").await.json();
+    assert_eq!((&last["entries"], &last["extent"]["next"]), (&json!([[2, ["c", 0.5]]]), &json!(3)));
+
+    let document = served.get("/openapi.json").await.json();
+    let response = &document["paths"]["/room/{id}/lines"]["get"]["responses"]["200"];
+    let fields = &response["content"]["application/json"]["schema"]["properties"];
+    assert_eq!(fields["entries"]["items"]["prefixItems"][1]["$ref"], "#/components/schemas/Line", "{response}");
+    assert_eq!(fields["extent"]["properties"]["next"]["type"], "integer");
 }

@@ -19,21 +19,26 @@ const FOLLOWED_PAGE_BYTES_MAX: usize = 64 << 10;
 /// [`follow`](crate::cluster::Entities::follow) the map.
 // Users' contracts contain the names and the order of these fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schemars", schemars(inline, description = "Consecutive entries of a map."))]
 pub struct Page<V> {
+    /// The keys and values, in ascending order.
     pub(crate) entries: Vec<(u64, V)>,
     pub(crate) extent: PageExtent,
 }
 
 /// Where a page lies in its map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema), schemars(inline))]
 pub(crate) struct PageExtent {
     /// The [identity](RawMap::identity) of the map, or 0.
+    #[cfg_attr(feature = "schemars", schemars(description = "The identity of the map, or 0."))]
     map: u64,
     /// The first key that the map still has, if the page was requested from an earlier one. Otherwise 0.
     trimmed_to: u64,
     /// The key at which the next page starts.
     next: u64,
-    /// The key that the next `push` returns.
+    /// The key that the next `push` returns. The page is the last one if `next` has reached it.
     end: u64,
 }
 
