@@ -95,6 +95,10 @@ impl Auth {
     ///     if call.id() == user { Ok(user) } else { Err(Denied::Forbidden) }
     /// });
     /// ```
+    ///
+    /// An `async` closure cannot use what it captures here, because its future would borrow from it. Write a plain
+    /// closure that clones the value into an `async move` block, as [the manual](crate::manual#sessions-and-custom-logins)
+    /// shows.
     pub fn custom<F>(decide: impl Fn(Call) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<String, Denied>> + Send + 'static,
