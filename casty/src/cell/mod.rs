@@ -18,6 +18,7 @@ mod interface;
 mod keep;
 mod last_sends;
 mod may_block;
+mod observed;
 mod progress;
 mod recorder;
 mod replacement;
@@ -25,6 +26,7 @@ mod scope;
 mod states;
 mod task;
 mod threads;
+mod unwinding;
 
 #[cfg(all(test, feature = "cluster"))]
 mod tests;

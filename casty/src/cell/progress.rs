@@ -111,7 +111,7 @@ impl Progress {
     }
 
     /// Returns whether a drain may wait for this delivery or a later one: for its answer, or for the `on_stop` that follows.
-    pub(super) fn is_urged(&self, delivery: u64) -> bool {
+    pub(crate) fn is_urged(&self, delivery: u64) -> bool {
         delivery <= self.urged.load(Ordering::Acquire) || self.is_finishing()
     }
 

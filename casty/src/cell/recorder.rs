@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::inbox::Shared;
 use super::instance::AnyInstance;
 use super::replacement::{self, Before};
+use super::unwinding::{hook_unwound, unwound};
 use super::{Host, Reply, Write};
 use crate::actor::Failure;
 use crate::base::{BoxError, EntityId, line, stable_hash, stable_hash_parts};
@@ -549,7 +550,7 @@ fn indexed_values(instance: &dyn AnyInstance) -> Result<IndexValues, Unrecorded>
     // The functions of the indexes are the user's code.
     match catch_unwind(AssertUnwindSafe(|| instance.index(&mut values))) {
         Ok(()) => Ok(values),
-        Err(panic) => Err(Unrecorded::Failed(Failure::from_panic(panic))),
+        Err(panic) => Err(unwound(panic)),
     }
 }
 
@@ -569,7 +570,7 @@ pub(super) fn caught<T>(work: impl FnOnce() -> Result<T, BoxError>) -> Result<T,
 }
 
 pub(super) fn panicked(panic: Box<dyn std::any::Any + Send>) -> BoxError {
-    format!("the actor panicked: {}", Failure::from_panic(panic).reason).into()
+    hook_unwound("the actor", panic)
 }
 
 /// Why the effects of a handler cannot be recorded.

@@ -11,7 +11,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 
 use super::access::{check_read, check_transient};
@@ -20,18 +19,18 @@ use super::inbox::Shared;
 use super::instance::{AnyInstance, Guarded, Next};
 use super::last_sends::warn_of_loss;
 use super::may_block::CellFuture;
+use super::observed::observed;
 use super::recorder::{Committed, Recorder, Records, Stores, Unrecorded, caught, panicked};
 use super::scope::CellScope;
 use super::states::{Begin, End, Kind, Pace, Phase, Then};
+use super::unwinding::{hook_unwound, refusal_after, unwound};
 use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Undelivered, Write, last_sends};
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::{self, Held};
 use crate::actor::system::stop_queue::STOP_MAX;
-use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Env, Failure, Measured};
-use crate::base::{
-    BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, Work, deadline, label, line, may_log,
-};
+use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
+use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
 use crate::ledger::{
     Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, NoTable, Operation, Owner, Payload, Refusal,
@@ -384,6 +383,13 @@ impl CellTask {
             Ok(then) if then == Then::Restart || self.instance.stop_requested() => Box::pin(self.restart()).await?,
             Ok(_) => {}
             Err(Unrecorded::Failed(failure)) => Box::pin(self.handle_failure(cause, access, &failure)).await?,
+            // A read has changed nothing. A restart would cost the other handlers their timers and transient fields.
+            Err(Unrecorded::Refused(why @ Refusal::NewerEntry(_)))
+                if access == Access::Read && !is_transient && check_read(&mut *self.instance).is_ok() =>
+            {
+                drop(self.scope.take());
+                self.fall_back(cause, Reply::Refused(why));
+            }
             Err(refusal) => Box::pin(self.handle_refusal(cause, refusal)).await?,
         }
         Ok(true)
@@ -416,7 +422,7 @@ impl CellTask {
             self.host.dropped_error(message, self.id(), &error.text);
         }
         if let Err(panic) = ended {
-            return Err(Unrecorded::Failed(Failure::from_panic(panic)));
+            return Err(unwound(panic));
         }
         if is_transient {
             let sends = self.scope.take();
@@ -841,7 +847,7 @@ impl CellTask {
             let started = observed(started, &Lineage::default(), &self.scope, &*self.host, &self.shared.env);
             match AssertUnwindSafe(scope::enter(self.scope.clone(), started)).catch_unwind().await {
                 Ok(started) => started.map_err(start_failed)?,
-                Err(panic) => return Err(format!("on_start panicked: {}", Failure::from_panic(panic).reason).into()),
+                Err(panic) => return Err(hook_unwound("on_start", panic)),
             }
             true
         } else {
@@ -854,7 +860,11 @@ impl CellTask {
             self.ledger().defer_reminders().map_err(start_failed)?;
         }
         if has_hook || stores != Stores::Changed {
-            self.record_hook(Cause::Start, self.scope.take(), stores).map_err(start_failed)?;
+            self.record_hook(Cause::Start, self.scope.take(), stores).map_err(|why| match why {
+                // The function of an index has read it. The type of this error lets the group move.
+                Unrecorded::Refused(Refusal::NewerEntry(entry)) => entry.into(),
+                why => start_failed(why),
+            })?;
         }
         self.ledger().end_start();
         Ok(())
@@ -885,7 +895,11 @@ impl CellTask {
                 "stopped an entity, because it failed"
             );
         }
-        let why = Refusal::EntityFailed(format!("`{}`: {}", label(self.id()), line(error)));
+        let why = refusal_after(error, self.id());
+        if matches!(why, Refusal::NewerEntry(_)) {
+            // The group should move even if no request waits, as for a singleton.
+            self.refuse(Cause::Start, Reply::Refused(why.clone()));
+        }
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
             self.refuse(Cause::Request(request), Reply::Refused(why.clone()));
@@ -976,21 +990,4 @@ impl CellTask {
 
 fn start_failed(why: impl std::fmt::Display) -> BoxError {
     format!("on_start failed: {why}").into()
-}
-
-/// Gives the handler or hook that `scope` has just begun its span and its context.
-#[inline]
-fn observed<'a, T: 'a>(
-    handler: BoxFuture<'a, T>,
-    lineage: &Lineage,
-    scope: &CellScope,
-    host: &dyn Host,
-    env: &Env,
-) -> BoxFuture<'a, T> {
-    if lineage.is_empty() && !may_log() {
-        return handler;
-    }
-    let plain = Work::new("handle", scope.handler());
-    let (span, context) = host.observe(scope.id(), lineage.stored().unwrap_or(&plain), lineage, &|| env.now());
-    context.around(span, handler)
 }

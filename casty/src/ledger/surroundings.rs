@@ -10,6 +10,7 @@ use tracing::Span;
 
 use super::{Claim, FlowOf, Maker, NoTable, Number, Refusal, RunEvent, Skipped, Source, Space, StoredMessage};
 use crate::base::{CallContext, EntityId, Interruption, Lineage, RangeScan, RequestId, Work};
+use crate::state::NewEntries;
 
 /// The entity that a ledger belongs to.
 pub(crate) trait Owner: Send + Sync {
@@ -47,6 +48,11 @@ pub(crate) trait GroupView: Send + Sync {
     /// Returns the tag of the entity type.
     fn entity_type(&self) -> u32 {
         0
+    }
+
+    /// Returns the entries that the program may be unable to read, because a newer version has stored the entity.
+    fn new_entries(&self) -> Option<NewEntries> {
+        None
     }
 
     /// Returns the level of the cluster.

@@ -6,11 +6,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::Layout;
 use super::declared::{VALUES, split_name};
-use super::map::split_entry;
-use super::variants::any_entry;
-use super::{Layout, ReadPage, headers_in};
-use crate::base::{BoxError, SmallMap};
+use super::shown::unmasked;
+use crate::base::SmallMap;
 use crate::codec::events::events_in;
 use crate::codec::fields::StateBytes;
 use crate::codec::{Format, Shape};
@@ -64,20 +63,15 @@ impl HiddenVariants {
         self.fields.iter().any(in_field) || self.events.is_some_and(in_events)
     }
 
-    /// Returns the same for the entries of its maps.
-    pub(super) fn occur_in_maps(&self, state: &[u8], read: ReadPage<'_>) -> Result<bool, BoxError> {
-        for (name, header) in headers_in(state) {
-            let (Some(shape), Some(map)) = (self.values.get(name), header.id) else { continue };
-            let format = Format::of(*shape);
-            let is_new = |_: &[u8], entry: &[u8]| {
-                let (version, value) = split_entry(entry);
-                // An earlier entry may lack optional fields, which its encoding would then gain.
-                version > self.version && !format.keeps(value)
-            };
-            if any_entry(map, read, &is_new)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    pub(super) fn may_be_in_map(&self, name: &str) -> bool {
+        self.values.get(name).is_some()
+    }
+
+    /// Returns the same for a value that this version has written into the map with this name.
+    pub(super) fn occur_in_entry(&self, name: &str, version: u32, value: &[u8]) -> bool {
+        // An earlier entry may lack optional fields, which its encoding would then gain.
+        let shape = self.values.get(name).filter(|_| version > self.version);
+        // An operator's view reads entries under a mask, which would change their hidden parts.
+        shape.is_some_and(|shape| !unmasked(|| Format::of(*shape).keeps(value)))
     }
 }

@@ -23,6 +23,7 @@ mod kept_indexes;
 mod key_type;
 mod layout;
 pub(crate) mod map;
+mod new_entries;
 mod old;
 mod persistent;
 mod recorded;
@@ -44,6 +45,7 @@ pub use events::EventSourced;
 pub(crate) use kept::{KeptFields, narrow};
 pub(crate) use kept_indexes::kept_indexes;
 pub use layout::{FieldOf, Layout};
+pub(crate) use new_entries::{NewEntries, NewerEntry};
 pub use old::OldState;
 pub use persistent::Persistent;
 pub(crate) use recorded::{RecordError, RecordLimits, RecordedState};
@@ -53,7 +55,7 @@ pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub use shown::{ShowFields, hidden};
 pub(crate) use shown::{masked, show};
 pub(crate) use value::Value;
-pub(crate) use variants::{Gained, Need, ReadPage, Variants, page_of};
+pub(crate) use variants::{Gained, Need, Variants};
 #[cfg(feature = "export")]
 pub(crate) use {old::Form, old::OldField, value::VALUE_PARTS_MAX};
 

@@ -1,6 +1,7 @@
 //! Passes persistent fields to a tool that shows them, such as the console.
 
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use serde::{Serialize, Serializer};
 
@@ -48,6 +49,14 @@ pub(crate) fn show<A: Persistent>(actor: &A, show: &mut impl ShowFields) {
 /// Runs `serialize`, in which the [`hidden`] parts of values are replaced. Also returns whether there were any.
 pub(crate) fn masked<T>(serialize: impl FnOnce() -> T) -> (T, bool) {
     masked_as(PLACEHOLDER, serialize)
+}
+
+/// Runs `serialize` with the real values of the hidden parts, also inside of [`masked`].
+pub(super) fn unmasked<T>(serialize: impl FnOnce() -> T) -> T {
+    let mask = MASK.take();
+    let result = catch_unwind(AssertUnwindSafe(serialize));
+    MASK.set(mask);
+    result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Works like [`masked`], with another text for the hidden parts.

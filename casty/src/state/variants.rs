@@ -1,4 +1,4 @@
-//! Finds the entities that an older program cannot run in spite of `back_to`, because they use a variant that it lacks.
+//! Finds the entities and entries that an older program cannot read in spite of `back_to`, because they use a variant that it lacks.
 //!
 //! No row says so, and a write costs nothing more. Instead, the reader of a newer state compares its values with the schemas that the
 //! cluster has stored. So an entity is free again as soon as it no longer has such a value.
@@ -11,34 +11,14 @@ use super::declared::{INDEX, KEYS, VALUES, split_name};
 use super::hidden_variants::HiddenVariants;
 use super::key_type::KeyType;
 use super::map::split_entry;
-use super::{Layout, MAP_PAGE_BYTES_MAX, Schemas, StateSchema, StoredEntries, headers_in};
-use crate::base::{BoxError, Direction, Page, RangeScan, SmallMap, Span};
+use super::{Layout, Schemas, StateSchema, headers_in};
+use crate::base::{BoxError, Page, SmallMap, Span};
 use crate::codec::NewVariants;
 use crate::codec::events::events_in;
-use crate::codec::fields::StateBytes;
+use crate::codec::fields::{StateBytes, version_of};
 
 /// Reads some entries in a span of the map with this id. The highest keys should come first, because new entries tend to have them.
-pub(crate) type ReadPage<'a> = &'a dyn Fn(u64, Span) -> Result<Page, BoxError>;
-
-/// Works as a [`ReadPage`] of these entries.
-pub(crate) fn page_of(entries: &dyn StoredEntries, map: u64, span: Span) -> Result<Page, BoxError> {
-    let mut scan = RangeScan::new(span, Direction::Down, 4_096, MAP_PAGE_BYTES_MAX);
-    entries.scan(map, &mut scan)?;
-    Ok(scan.finish())
-}
-
-/// Returns whether the key and the entry of some row in the map with this id meet a condition.
-pub(super) fn any_entry(map: u64, read: ReadPage<'_>, meets: &dyn Fn(&[u8], &[u8]) -> bool) -> Result<bool, BoxError> {
-    let mut rest = Some(Span::default());
-    while let Some(span) = rest {
-        let page = read(map, span)?;
-        if page.rows.iter().any(|(key, entry)| meets(key, entry)) {
-            return Ok(true);
-        }
-        rest = page.rest;
-    }
-    Ok(false)
-}
+type ReadPage<'a> = &'a dyn Fn(u64, Span) -> Result<Page, BoxError>;
 
 /// The variants that the stored values of a state have gained from one version to a later one.
 #[derive(Debug, Default)]
@@ -92,26 +72,8 @@ impl Gained {
         self.fields.iter().any(in_field) || self.events.as_ref().is_some_and(in_events)
     }
 
-    /// Returns whether a map has one of the variants, which no version before `since` has.
-    fn occur_in_maps(&self, state: &[u8], since: u32, read: ReadPage<'_>) -> Result<bool, BoxError> {
-        for (name, header) in headers_in(state) {
-            let keys = self.keys.get(name);
-            let values = self.values.get(name);
-            let Some(map) = header.id else { continue };
-            if keys.is_none() && values.is_none() {
-                continue;
-            }
-            let is_new = |key: &[u8], entry: &[u8]| {
-                let (version, value) = split_entry(entry);
-                // An earlier entry may have quite another type, which a function converts.
-                let may_be_new = version.max(header.since) >= since;
-                keys.is_some_and(|keys| !keys.has(key)) || may_be_new && values.is_some_and(|it| it.occur_in(value))
-            };
-            if any_entry(map, read, &is_new)? {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+    fn may_be_in_map(&self, name: &str) -> bool {
+        self.keys.contains_key(name) || self.values.contains_key(name)
     }
 }
 
@@ -166,31 +128,88 @@ impl Variants {
         self.grown.get(&stored)?.since.keys().next_back().copied()
     }
 
-    /// Returns what an entity needs of a program, or `None` if its version alone says that. This may read all entries of its maps.
-    pub(crate) fn need_of(&self, state: &[u8], events: &[Bytes], read: ReadPage<'_>) -> Result<Option<Need>, BoxError> {
+    /// Returns what an entity needs of a program that runs it, or `None` if its version alone says that. The entries of maps do not count.
+    pub(crate) fn need_of(&self, state: &[u8], events: &[Bytes]) -> Option<Need> {
         // The load of a damaged state fails with its own error.
-        let Ok(decoded) = StateBytes::decode(state) else { return Ok(None) };
-        let mut need = None;
-        if let Some(grown) = self.grown.get(&decoded.version) {
-            need = Some(Need::BackTo(grown.back_to));
-            for (&since, gained) in grown.since.iter().rev() {
-                if gained.occur_in_state(&decoded, events) || gained.occur_in_maps(state, since, read)? {
-                    need = Some(Need::Variant(since));
-                    break;
+        let decoded = StateBytes::decode(state).ok()?;
+        let in_state = |_, gained: &Gained| gained.occur_in_state(&decoded, events);
+        let needed = self.newest_used(decoded.version, &in_state, &|hidden| hidden.occur_in_state(&decoded, events));
+
+        let of_hidden = || self.hidden.as_ref()?.newer.get(&decoded.version).copied();
+        let back_to = self.grown.get(&decoded.version).map(|grown| grown.back_to).or_else(of_hidden);
+        needed.map(Need::Variant).or(back_to.map(Need::BackTo))
+    }
+
+    /// Returns the oldest version that has all variants of an entity, if it uses a new one. This may read all entries of its maps.
+    pub(crate) fn needed_with_maps(
+        &self,
+        state: &[u8],
+        events: &[Bytes],
+        read: ReadPage<'_>,
+    ) -> Result<Option<u32>, BoxError> {
+        let Some(stored) = version_of(state) else { return Ok(None) };
+        let mut needed = match self.need_of(state, events) {
+            Some(Need::Variant(version)) => Some(version),
+            Some(Need::BackTo(_)) | None => None,
+        };
+
+        for (name, header) in headers_in(state).filter(|(name, _)| self.may_be_in_map(stored, name)) {
+            let Some(map) = header.id else { continue };
+            let mut rest = Some(Span::default());
+            // No entry needs a later version than that of its state.
+            while let Some(span) = rest.take_if(|_| needed < Some(stored)) {
+                let page = read(map, span)?;
+                for (key, entry) in &page.rows {
+                    needed = needed.max(self.needed_by_entry(stored, (name, header.since), Some(key), entry));
                 }
+                rest = page.rest;
             }
         }
-        if let Some(hidden) = &self.hidden
-            && let Some(&back_to) = hidden.newer.get(&decoded.version)
-            && need.is_none_or(|need| need.version() <= hidden.version)
-        {
-            if hidden.occur_in_state(&decoded, events) || hidden.occur_in_maps(state, read)? {
-                // Any newer version may have added the variant, and the stored one certainly has it.
-                return Ok(Some(Need::Variant(decoded.version)));
-            }
-            need = need.or(Some(Need::BackTo(back_to)));
-        }
-        Ok(need)
+        Ok(needed)
+    }
+
+    /// Returns whether the map with this name may have a new variant in a state of the version `stored`.
+    pub(super) fn may_be_in_map(&self, stored: u32, name: &str) -> bool {
+        let mut gains = self.grown.get(&stored).into_iter().flat_map(|grown| grown.since.values());
+        gains.any(|gained| gained.may_be_in_map(name))
+            || self
+                .hidden
+                .as_ref()
+                .is_some_and(|hidden| hidden.newer.contains_key(&stored) && hidden.may_be_in_map(name))
+    }
+
+    /// Returns the oldest version that has all variants of an entry, if it uses a new one. Its map has this name, and has been in its
+    /// field since this version.
+    pub(super) fn needed_by_entry(
+        &self,
+        stored: u32,
+        (name, map_since): (&str, u32),
+        key: Option<&[u8]>,
+        entry: &[u8],
+    ) -> Option<u32> {
+        let (version, value) = split_entry(entry);
+        let in_entry = |since, gained: &Gained| {
+            // An earlier entry may have quite another type, which a function converts.
+            let may_be_new = version.max(map_since) >= since;
+            gained.keys.get(name).zip(key).is_some_and(|(keys, key)| !keys.has(key))
+                || may_be_new && gained.values.get(name).is_some_and(|variants| variants.occur_in(value))
+        };
+        self.newest_used(stored, &in_entry, &|hidden| hidden.occur_in_entry(name, version, value))
+    }
+
+    /// Returns the last version whose variants a part of a state uses. `uses` gets each version with the variants from that one on.
+    fn newest_used(
+        &self,
+        stored: u32,
+        uses: &dyn Fn(u32, &Gained) -> bool,
+        uses_hidden: &dyn Fn(&HiddenVariants) -> bool,
+    ) -> Option<u32> {
+        let mut newest_first = self.grown.get(&stored).into_iter().flat_map(|grown| grown.since.iter().rev());
+        let needed = newest_first.find(|(since, gained)| uses(**since, gained)).map(|(since, _)| *since);
+
+        let hidden = self.hidden.as_ref().filter(|it| it.newer.contains_key(&stored) && needed <= Some(it.version));
+        // Any newer version may have added a hidden variant, and the stored one certainly has it.
+        if hidden.is_some_and(uses_hidden) { Some(stored) } else { needed }
     }
 }
 

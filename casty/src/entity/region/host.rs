@@ -26,7 +26,7 @@ use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
 use crate::ledger::{FlowOf, GroupView, NoTable, Refusal};
 use crate::ledger::{Rows, RunEvent, Skipped};
 use crate::raft::Group;
-use crate::state::{maps_in, narrow};
+use crate::state::{NewEntries, maps_in, narrow};
 
 /// The node, as the core of one epoch sees it.
 pub(super) struct OnNode {
@@ -149,6 +149,9 @@ impl Surroundings for OnNode {
         // Other instances of the entity have other sequences, also on other nodes and after a restart.
         let sequence = stable_hash_parts(&[&self.term.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);
         let table = starting.location.is_none().then(|| Arc::downgrade(&self.table));
+        let new_entries = row.state.as_ref().zip(run.layout());
+        let new_entries =
+            new_entries.and_then(|(state, own)| self.types().new_entries(entity_type, state, own.version));
         let host = Arc::new(CellHost {
             region,
             epoch,
@@ -156,6 +159,7 @@ impl Surroundings for OnNode {
             entity_type,
             cluster_id: self.parts.cluster_id,
             table,
+            new_entries: new_entries.map(Box::new),
             meters: meters.clone(),
             tracer: self.router.settings.tracer.clone(),
             has_news: false.into(),
@@ -200,6 +204,7 @@ struct CellHost {
     cluster_id: u64,
     /// `None` if a database keeps the entity.
     table: Option<Weak<Table>>,
+    new_entries: Option<Box<NewEntries>>,
     meters: Arc<EntityMeters>,
     tracer: Option<Tracer>,
     /// Whether the region has reports of the cell that it was not notified of.
@@ -207,6 +212,10 @@ struct CellHost {
 }
 
 impl GroupView for CellHost {
+    fn new_entries(&self) -> Option<NewEntries> {
+        self.new_entries.as_deref().cloned()
+    }
+
     fn level(&self) -> u16 {
         self.region.level.load(Ordering::Relaxed)
     }

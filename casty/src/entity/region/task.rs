@@ -22,9 +22,7 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Haste, Region, RegionParts, Signal};
-use crate::base::{
-    EntityId, NodeKey, Page, ReusableTimeout, disk_wait, label, line, spawn_blocking_boxed, spawn_boxed,
-};
+use crate::base::{EntityId, NodeKey, ReusableTimeout, disk_wait, label, line, spawn_blocking_boxed, spawn_boxed};
 use crate::codec::decode;
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
@@ -537,13 +535,12 @@ impl Task {
                 if let (Ok((_, stored)), Some(variants)) = (&loaded, variants)
                     && let Some(state) = &stored.row().state
                 {
-                    let no_maps = |_, _| Ok(Page::default());
-                    starting.need = variants.need_of(state, &stored.row().events, &no_maps).unwrap_or(None);
+                    starting.need = variants.need_of(state, &stored.row().events);
                 }
                 Input::Loaded(starting, loaded.map_or_else(Loaded::Failed, |row| Loaded::External(Box::new(row))))
             });
         }
-        // The search for variants may read whole maps.
+        // The search for variants may decode a large state.
         if !self.parts.state.reads_slowly() && variants.is_none() {
             let loaded = read_row(&self.parts.state, starting.entity_type, &starting.id);
             return self.input(now, Input::Loaded(starting, loaded));
@@ -564,10 +561,8 @@ impl Task {
                 }
                 let loaded = read_row(&table, entity_type, &id);
                 let (Loaded::Row(row), Some(variants)) = (&loaded, variants) else { return (loaded, None) };
-                match table.need_of(entity_type, id.as_str(), row, &variants) {
-                    Ok(need) => (loaded, need),
-                    Err(error) => (Loaded::Failed(format!("cannot read the maps of `{}`: {error}", label(&id))), None),
-                }
+                let need = row.state.as_ref().and_then(|state| variants.need_of(state, &row.events));
+                (loaded, need)
             };
             let loaded = if has_threads { spawn_blocking_boxed(read).await } else { Ok(read()) };
             let (loaded, need) = loaded.unwrap_or((Loaded::Unreadable, None));

@@ -5,9 +5,9 @@ use std::io::ErrorKind;
 
 use serde::{Deserialize, Serialize};
 
-use super::{IdRange, Row, SharedState};
+use super::{IdRange, SharedState};
 use crate::base::{BoxError, Direction, Page, label};
-use crate::state::{Need, Variants};
+use crate::state::Variants;
 
 /// How many of these entities the status names.
 pub(crate) const NAMED_USERS: usize = 5;
@@ -33,21 +33,6 @@ impl Users {
 }
 
 impl SharedState {
-    /// Returns what the entity with this row needs of a program. This may read all entries of its maps.
-    pub(crate) fn need_of(
-        &self,
-        entity_type: u32,
-        id: &str,
-        row: &Row,
-        variants: &Variants,
-    ) -> Result<Option<Need>, BoxError> {
-        let Some(state) = &row.state else { return Ok(None) };
-        variants.need_of(state, &row.events, &|map, span| {
-            let page = self.entries(entity_type, id, map, &span, Direction::Down)?;
-            Ok(Page { rows: page.entries, rest: page.rest })
-        })
-    }
-
     /// Looks at one page of a type's entities, whose ids begin at `from`. Returns where the next page begins.
     pub(crate) fn add_variant_users(
         &self,
@@ -63,7 +48,12 @@ impl SharedState {
                 Err(error) if error.kind() == ErrorKind::InvalidData => continue,
                 row => row?.unwrap_or_default(),
             };
-            if let Some(Need::Variant(version)) = self.need_of(entity_type, id, &row, variants)? {
+            let Some(state) = &row.state else { continue };
+            let read = |map, span| {
+                let page = self.entries(entity_type, id, map, &span, Direction::Down)?;
+                Ok(Page { rows: page.entries, rest: page.rest })
+            };
+            if let Some(version) = variants.needed_with_maps(state, &row.events, &read)? {
                 users.entry(version).or_default().add(id);
             }
         }

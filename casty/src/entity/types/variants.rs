@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Declaration, Declared, EntityTypes, Support};
-use crate::base::{BoxError, Level};
+use crate::base::Level;
 use crate::cell::EntityType;
 use crate::codec::fields::version_of;
-use crate::state::{Gained, Need, ReadPage, Variants};
+use crate::state::{Gained, Need, NewEntries, Variants};
 
 impl Declared {
     /// Sets the variants, which follow from the schemas, the `back_to` of each version, and the program of this node.
@@ -26,19 +26,16 @@ impl EntityTypes {
         variants.versions().any(|version| version > program).then(|| variants.clone())
     }
 
-    /// Returns the oldest version whose programs can run an entity. This may read all entries of its maps.
-    pub(crate) fn needed_by(
-        &self,
-        entity_type: u32,
-        state: &[u8],
-        events: &[Bytes],
-        read: ReadPage<'_>,
-    ) -> Result<u32, BoxError> {
-        let need = match self.variants_after(entity_type, 0) {
-            Some(variants) => variants.need_of(state, events, read)?,
-            None => None,
-        };
-        Ok(need.map_or_else(|| self.needed_version(entity_type, version_of(state).unwrap_or(0)), Need::version))
+    /// Returns the oldest version whose programs can run an entity. They may be unable to read [some entries](Self::new_entries).
+    pub(crate) fn needed_by(&self, entity_type: u32, state: &[u8], events: &[Bytes]) -> u32 {
+        let need = self.variants_after(entity_type, 0).and_then(|variants| variants.need_of(state, events));
+        need.map_or_else(|| self.needed_version(entity_type, version_of(state).unwrap_or(0)), Need::version)
+    }
+
+    /// Returns the entries of an entity with this state that a program with this version has to check for variants.
+    pub(crate) fn new_entries(&self, entity_type: u32, state: &[u8], program: u32) -> Option<NewEntries> {
+        let stored = version_of(state).filter(|stored| *stored > program)?;
+        Some(NewEntries { variants: self.variants_after(entity_type, program)?, stored, program })
     }
 
     /// Returns the id under which tables have the index that has this id in a program.

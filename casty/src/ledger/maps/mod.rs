@@ -90,7 +90,7 @@ impl Maps {
     }
 
     pub(super) fn restoring(&self) -> Restoring {
-        Restoring::with(self.entries.clone())
+        Restoring::with(self.entries.clone(), self.entries.group.new_entries())
     }
 
     /// Notes the maps that an instance has loaded. Returns whether they are those of `state`, which `after_restore` may have changed.

@@ -12,6 +12,7 @@ pub(super) use self::flows::{FlowFault, StepFault};
 pub use self::payload::Payload;
 use crate::base::{label, line};
 use crate::codec::{DecodeError, EncodeError};
+use crate::state::NewerEntry;
 
 /// Why a request was not applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -59,6 +60,8 @@ pub(crate) enum Refusal {
         "cannot run `{entity}`: it uses a variant that version {version} has added, and its node has an older one; deploy version {version}"
     )]
     EntityWithNewVariant { entity: Box<str>, version: u32 },
+    #[error(transparent)]
+    NewerEntry(NewerEntry),
     #[error("cannot decode the message: its `Deserialize` panicked: {0}")]
     DecoderPanicked(String),
     /// The handler of a reminder or a post has panicked.

@@ -10,7 +10,7 @@ use super::{Convert, Map, RawMap};
 use crate::base::{Direction, Span};
 use crate::codec::{DecodeError, Shape, decode_stored};
 use crate::state::visit::VisitFields;
-use crate::state::{OldState, ShowFields, SortKey, StateError, key_of};
+use crate::state::{OldState, ShowFields, SortKey, StateError, split_name};
 
 /// How many entries of each end of a map an operator sees.
 pub(crate) const SHOWN_ENTRIES: usize = 10;
@@ -98,7 +98,7 @@ where
         let mut end = |direction| -> Vec<(K, V)> {
             let raw = std::iter::from_fn(|| entries.next(direction)).take(SHOWN_ENTRIES);
             // An entry that cannot be decoded is left out, because the error may quote a hidden value.
-            raw.filter_map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?))).collect()
+            raw.filter_map(|(key, entry)| self.try_pair(&key, &entry).ok()).collect()
         };
         let first = end(Direction::Up);
         let mut last = end(Direction::Down);
@@ -125,7 +125,9 @@ fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateErr
         return Ok(None);
     }
     let earlier = Some(state.version()).filter(|_| !state.is_current());
-    Ok(Some(RawMap::restored(state.__load::<Saved>(name)?, earlier)))
+    let mut map = RawMap::restored(state.__load::<Saved>(name)?, earlier);
+    map.watch_variants(split_name(name).0);
+    Ok(Some(map))
 }
 
 /// Decodes a value of an earlier version, and converts it. Generated code calls this function.

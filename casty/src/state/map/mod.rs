@@ -35,7 +35,7 @@ use self::raw::{PRESENT, RawRange};
 #[cfg(feature = "export")]
 pub(crate) use self::raw::{empty_map, entry_of_value, value_in};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
-use super::{AsKey, Prefixed, SortKey};
+use super::{AsKey, NewerEntry, Prefixed, SortKey};
 use crate::base::{Direction, Span};
 use crate::codec::{DecodeError, EncodeError, Use, decode_stored, encode_checked};
 
@@ -82,6 +82,9 @@ type Convert<V> = fn(u32, &[u8]) -> Option<Result<V, DecodeError>>;
 /// A method panics if a value would not read back, if a stored entry cannot be decoded, or if the map was moved out of its entity by an
 /// earlier handler. As after any panic, the handler is undone. A read also panics in an `on_stop` that runs after its node has lost the
 /// entity's group.
+///
+/// After a rollback, a method that would return an entry with a [new variant](crate::guide::deploys#a-new-variant) undoes its handler
+/// too, and the caller gets `Unavailable`.
 pub struct Map<K, V> {
     raw: RawMap,
     convert: Option<Convert<V>>,
@@ -195,11 +198,25 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
     }
 
     fn pair_of(&self, key: &[u8], entry: &[u8]) -> (K, V) {
+        self.raw.check_variants(Some(key), entry);
         let key = key_of(key).unwrap_or_else(|| fail("decode a key", &"its type has changed"));
-        (key, self.value_of(entry))
+        (key, self.known_value_of(entry))
+    }
+
+    /// Decodes an entry for an operator. The error has the cause if that is a new variant.
+    fn try_pair(&self, key: &[u8], entry: &[u8]) -> Result<(K, V), Option<NewerEntry>> {
+        match self.raw.new_entry(key, entry) {
+            Some(new) => Err(Some(new)),
+            None => key_of(key).zip(self.decode(entry).ok()).ok_or(None),
+        }
     }
 
     fn value_of(&self, entry: &[u8]) -> V {
+        self.raw.check_variants(None, entry);
+        self.known_value_of(entry)
+    }
+
+    fn known_value_of(&self, entry: &[u8]) -> V {
         self.decode(entry).unwrap_or_else(|error| fail("decode a value", &error))
     }
 
@@ -224,8 +241,8 @@ impl<V: Serialize + DeserializeOwned> Map<u64, V> {
     /// Returns up to `limit` entries from the key `from` on, for a caller that
     /// [follows](crate::cluster::Entities::follow) this map.
     ///
-    /// The page ends early with the entry that reaches 64 KiB. A `limit` of 0 counts as 1. No page has the key
-    /// `u64::MAX`, because no cursor lies behind it.
+    /// The page ends early with the entry that reaches 64 KiB, or before one with a variant that this program lacks. A
+    /// `limit` of 0 counts as 1. No page has the key `u64::MAX`, because no cursor lies behind it.
     pub fn page(&self, from: u64, limit: usize) -> Page<V> {
         let Page { entries, extent } = Page::read(&self.raw, from, limit);
         Page { entries: entries.into_iter().map(|(key, entry)| (key, self.value_of(&entry))).collect(), extent }
@@ -245,13 +262,13 @@ pub(crate) fn encode_entry<V: Serialize + DeserializeOwned>(value: &V) -> Result
 
 #[cfg(feature = "export")]
 impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
-    /// Iterates over all entries. Those that cannot be decoded are `None`.
-    pub(crate) fn try_iter(&self) -> impl Iterator<Item = Option<(K, V)>> {
+    /// Iterates over all entries. Those that cannot be decoded are errors.
+    pub(crate) fn try_iter(&self) -> impl Iterator<Item = Result<(K, V), Option<NewerEntry>>> {
         // An export reads the rows later than the header. The entries that were pushed meanwhile do not fit its fields and its length.
         let until = self.raw.header.highest.clone().and_then(|highest| Span::prefixed(highest).until);
         let mut entries = RawRange::new(&self.raw, Span { from: Vec::new(), until });
         let raw = std::iter::from_fn(move || entries.next(Direction::Up));
-        raw.map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?)))
+        raw.map(|(key, entry)| self.try_pair(&key, &entry))
     }
 
     /// Returns the value of an entry as this program would store it, or `None` if it cannot be decoded.

@@ -105,6 +105,11 @@ impl Page<Bytes> {
         let mut range = RawRange::new(map, span_of::<u64>(&(from..end)));
         let mut bytes = 0;
         while let Some((key, entry)) = range.next(Direction::Up) {
+            // A follower gets all entries before it. Only the page that begins with it fails.
+            if !entries.is_empty() && map.new_entry(&key, &entry).is_some() {
+                extent.next = number(&key);
+                break;
+            }
             bytes += key.len() + entry.len();
             let key = number(&key);
             entries.push((key, entry));

@@ -15,6 +15,7 @@ use crate::codec::fields::StateBytes;
 use crate::codec::plain::{Cursor, put_number};
 use crate::codec::{decode, encode};
 use crate::state::declared::VALUES;
+use crate::state::new_entries::{NewEntries, NewEntriesOfMap, NewerEntry};
 
 /// How many rows a range reads first. Each further page has twice as many.
 const FIRST_PAGE_ROWS: usize = 16;
@@ -58,15 +59,20 @@ fn fail_to_read(stored: &dyn StoredEntries, what: &str, why: &BoxError) -> ! {
 
 thread_local! {
     /// The entries of the entity whose state this thread restores.
-    static RESTORED: RefCell<Option<Arc<dyn StoredEntries>>> = const { RefCell::new(None) };
+    static RESTORED: RefCell<Option<Restored>> = const { RefCell::new(None) };
+}
+
+struct Restored {
+    entries: Arc<dyn StoredEntries>,
+    new_entries: Option<NewEntries>,
 }
 
 /// Gives the maps that this thread restores their entries, until it is dropped.
-pub(crate) struct Restoring(Option<Arc<dyn StoredEntries>>);
+pub(crate) struct Restoring(Option<Restored>);
 
 impl Restoring {
-    pub(crate) fn with(entries: Arc<dyn StoredEntries>) -> Self {
-        Self(RESTORED.replace(Some(entries)))
+    pub(crate) fn with(entries: Arc<dyn StoredEntries>, new_entries: Option<NewEntries>) -> Self {
+        Self(RESTORED.replace(Some(Restored { entries, new_entries })))
     }
 }
 
@@ -107,6 +113,8 @@ pub struct RawMap {
     stored: Option<Arc<dyn StoredEntries>>,
     /// No entry is outside of this span. A table keeps removed rows for a while, and a queue would walk over them again and again.
     filled: Mutex<Span>,
+    /// Set if a newer version may have stored entries with variants that this program lacks.
+    new_entries: Option<Box<NewEntriesOfMap>>,
 }
 
 /// Returns the version that has written an entry, and its value.
@@ -206,8 +214,34 @@ impl RawMap {
     pub(in crate::state) fn restored((header, own): Saved, earlier: Option<u32>) -> Self {
         let version = earlier.unwrap_or(PRESENT);
         let own = own.into_iter().map(|(key, entry)| (key, entry.map(|entry| stamp(entry, version)))).collect_tree();
-        let stored = RESTORED.with_borrow(Clone::clone).filter(|_| header.id.is_some());
-        Self { header, own, stored, filled: Mutex::default() }
+        let stored = RESTORED.with_borrow(|restored| header.id.and(restored.as_ref()).map(|it| it.entries.clone()));
+        Self { header, own, stored, filled: Mutex::default(), new_entries: None }
+    }
+
+    /// Lets a restored map with this name check its entries for new variants.
+    pub(super) fn watch_variants(&mut self, name: &str) {
+        let of_map = |restored: &Restored| restored.new_entries.as_ref()?.of_map(name, self.header.since);
+        self.new_entries = RESTORED.with_borrow(|restored| restored.as_ref().and_then(of_map)).map(Box::new);
+    }
+
+    /// Returns why this program cannot read an entry, if that has a new variant.
+    pub(crate) fn new_entry(&self, key: &[u8], entry: &[u8]) -> Option<NewerEntry> {
+        self.new_entries.as_ref()?.find(Some(key), entry)
+    }
+
+    /// Returns the same for the first such entry. This may read all entries.
+    #[cfg(feature = "export")]
+    pub(crate) fn first_new_entry(&self) -> Option<NewerEntry> {
+        self.new_entries.as_ref()?;
+        self.entries_from(&[]).find_map(|(key, entry)| self.new_entry(&key, &entry))
+    }
+
+    /// Ends the handler if an entry has a new variant. It has to pass the key too, if it will decode that.
+    #[inline]
+    pub(super) fn check_variants(&self, key: Option<&[u8]>, entry: &[u8]) {
+        if let Some(new_entries) = &self.new_entries {
+            new_entries.check(key, entry);
+        }
     }
 
     /// Returns what a state has of this map, in the encoding of [`Saved`].

@@ -34,7 +34,7 @@ async fn check_both_programs(folders: &Folders) {
     let mut cluster = Cluster::start_in_with(folders, |config| config.program(first::program())).await;
     let older = orders(&cluster, 0).await;
     for place in PLACES {
-        assert_waits(older.ask(place, Put(place.to_owned())).await, 2);
+        assert_waits(older.ask(place, Show).await, 2);
     }
     older.ask("plain", Put("key".to_owned())).await.unwrap();
     assert_eq!(older.ask("plain", Show).await.unwrap(), "(Paid, Some((Paid, 1)), Some(Paid))");

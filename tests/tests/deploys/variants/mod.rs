@@ -1,5 +1,6 @@
 //! A variant at the end of an enum needs no migration. After a rollback, only the entities and the work that use it wait.
 
+mod entries;
 mod folders;
 mod tags;
 mod work;
@@ -205,7 +206,7 @@ async fn without_back_to_or_below_level_3_the_deploy_is_one_way() {
 async fn only_the_entities_that_use_the_variant_wait_and_the_status_names_them() {
     let (cluster, visits) = rolled_back().await;
     for place in PLACES {
-        assert_waits(visits.ask(place, put(place, 0)).await, 2);
+        assert_waits(visits.ask(place, Show).await, 2);
         visits.ask("plain", put(place, 0)).await.unwrap();
     }
     let details = ["5 entities of `visit`", "version 2"];
@@ -265,10 +266,11 @@ async fn an_entity_needs_the_version_of_the_newest_variant_that_it_still_has() {
     for (id, number) in [("screened", 2), ("held", 3), ("freed", 3), ("freed", 1)] {
         visits.ask(id, put("value", number)).await.unwrap();
     }
-    // The variant is on the last page that is read.
+    // The variant is on the last page that the count reads.
     visits.ask("held", put("many", 1)).await.unwrap();
     cluster.deploy(new::program()).await.unwrap();
     assert_waits(visits.ask("held", Show).await, 3);
+    finding_about(cluster.node(), Health::Unavailable, FindingKind::NewVariantUsed, &["1 entity", "version 3"]).await;
     visits.ask("screened", put("field", 1)).await.unwrap();
     cluster.deploy(old::program()).await.unwrap();
     assert_waits(visits.ask("screened", Show).await, 2);
@@ -406,7 +408,8 @@ async fn an_export_and_a_mirror_never_show_another_variant_instead() {
         (String::from_utf8(text).unwrap(), summary)
     });
     let (text, summary) = written.await.unwrap();
-    assert!(!text.is_empty() && text.lines().all(|line| line.contains(r#""id":"plain""#)), "{text}");
+    let lines_of = |id| text.lines().filter(|line| line.contains(&format!(r#""id":"{id}""#))).count();
+    assert_eq!((lines_of("plain"), PLACES.map(lines_of)), (3, [0, 0, 1, 0, 1]), "{text}");
     assert_eq!(summary.errors.len(), PLACES.len(), "{summary:?}");
 
     let sink = MemorySink::new();

@@ -165,9 +165,12 @@ async fn roll_back(old: Program, new: Program, lines: JsonLines) {
 
     cluster.deploy(old).await.unwrap();
     for place in PLACES {
-        assert_waits(bills.ask(place, put(place, 0)).await, 2);
+        assert_waits(bills.ask(place, Show).await, 2);
         bills.ask("plain", put(place, 0)).await.unwrap();
     }
+    bills.ask("plain", Show).await.unwrap();
+    assert_waits(bills.ask("field", put("value", 0)).await, 2);
+    bills.ask("value", put("value", 0)).await.unwrap();
     assert_waits(journals.ask("event", put("", 0)).await, 2);
     journals.ask("plain", put("", 0)).await.unwrap();
     finding_about(cluster.node(), Health::Unavailable, FindingKind::NewVariantUsed, &["2 entities", "`bill`"]).await;

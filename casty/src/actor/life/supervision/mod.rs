@@ -15,6 +15,7 @@ pub(in crate::actor) use self::group_restart::Halt;
 pub use self::restarts::Restarts;
 pub(in crate::actor) use self::restarts::{Attempts, Factory};
 pub(in crate::actor) use self::slow_waits::warn_if_hook_is_slow;
+use crate::state::NewerEntry;
 
 /// The most sources of an error that a failure names.
 const SOURCES_MAX: usize = 16;
@@ -52,6 +53,7 @@ impl Failure {
     /// Reads the text from the value that `catch_unwind` returned.
     pub(crate) fn from_panic(panic: Box<dyn Any + Send>) -> Self {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+        let text = text.or_else(|| panic.downcast_ref::<NewerEntry>().map(ToString::to_string));
         Self::from_text(text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default())
     }
 

@@ -52,7 +52,7 @@ pub(super) use self::types::{
 use super::replies::Charge;
 use super::search::LeaderSearch;
 use crate::base::{Caller, EntityId, NodeKey, RequestId, label, line};
-use crate::cell::{HOOK_SHARD, Handled, Report};
+use crate::cell::{HOOK_SHARD, Handled, Reply, Report};
 use crate::codec::{encode_transient, tag};
 use crate::entity::external::SaveError;
 use crate::entity::orders::{FORBIDDEN, Order};
@@ -60,7 +60,7 @@ use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
 use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
-use crate::ledger::{Number, Refusal, Rule};
+use crate::ledger::{Guard, Number, Refusal, Rule};
 use crate::raft::LeaderId;
 
 /// A region in one epoch. All of its state ends with it.
@@ -591,6 +591,9 @@ impl OpenRegion {
                     self.notes.changed(entity_type, id, &mut ready.answers);
                 }
             }
+            Report::Handled(handled @ Handled { reply: Reply::Refused(Refusal::NewerEntry(_)), .. }) => {
+                self.met_new_entry(now, key, handled, ready);
+            }
             Report::Handled(handled) => self.handled(now, key, handled, charge, ready),
             Report::Postponed(id) => {
                 entity.live().into_iter().for_each(|(cell, ..)| cell.handled(now));
@@ -613,6 +616,25 @@ impl OpenRegion {
         if is_finishing {
             self.cells.endings().progressed(key);
         }
+    }
+
+    /// Handles the refusal of code that has read an entry with a new variant. If the group can move, the next leader gets the request.
+    #[cold]
+    fn met_new_entry(&mut self, now: Instant, key: CellKey, mut handled: Handled, ready: &mut Ready) {
+        let Some((cell, entity_type, _)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
+        if let Reply::Refused(Refusal::NewerEntry(entry)) = &handled.reply
+            && self.starts.passes_entry_on(now, entity_type, entry, ready)
+            && let Some(id) = handled.cause.request()
+        {
+            if self.sessions.tag_of(id).is_some_and(Guard::is_of_runner) {
+                // The hand-over waits for the firing. Its runner counts no failure.
+                handled.reply = Reply::Full;
+            } else if cell.may_repeat_delivery() {
+                cell.handled(now);
+                return self.sessions.resend(id, &mut ready.answers);
+            }
+        }
+        self.handled(now, key, handled, None, ready);
     }
 
     /// Passes the result of a handler or hook to the part in which it waits until it is safe.

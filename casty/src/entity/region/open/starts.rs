@@ -16,7 +16,7 @@ use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::ledger::Refusal;
 use crate::ledger::{Guard, Space};
-use crate::state::Need;
+use crate::state::{Need, NewerEntry};
 use crate::storage::EntityKey;
 
 /// Why an entity gets no cell.
@@ -142,9 +142,27 @@ impl Starts {
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() && !requests.are_awaited {
             return Ok(None);
         }
-        let failed =
-            |error| NoCell::Refused(Refusal::Other(format!("cannot start `{name}/{}`: {}", label(&id), line(&error))));
-        self.node.start(starting, row, requests).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
+        let error = match self.node.start(starting, row, requests) {
+            Ok(started) => return Ok(Some(Cell::new(starting, started, now))),
+            Err(error) => error,
+        };
+        // `after_restore` may read a map.
+        if error.downcast_ref().is_some_and(|entry| self.passes_entry_on(now, entity_type, entry, ready)) {
+            return Ok(None);
+        }
+        Err(NoCell::Refused(Refusal::Other(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)))))
+    }
+
+    /// Returns whether the group moves, because another program can read an entry, and this one cannot.
+    pub(super) fn passes_entry_on(
+        &mut self,
+        now: Instant,
+        entity_type: u32,
+        entry: &NewerEntry,
+        ready: &mut Ready,
+    ) -> bool {
+        let able = self.node.able_voters(entity_type, Lack::Version(entry.version));
+        self.leave_to(&able, now, ready)
     }
 
     /// Hands the group over, because this node cannot run an entity. Returns whether its requests may wait for another leader.

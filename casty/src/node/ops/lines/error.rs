@@ -3,8 +3,8 @@
 use super::line::Place;
 use crate::base::label;
 use crate::codec::EncodeError;
-use crate::state::StateError;
 use crate::state::json::{JsonError, without_place};
+use crate::state::{NewerEntry, StateError};
 
 /// Why a line of an import is wrong. The sentences are for the operator who has written it.
 #[derive(Debug, thiserror::Error)]
@@ -79,10 +79,10 @@ impl From<JsonError> for LineError {
 pub(crate) enum EntityError {
     #[error("its state and its events are too large to send between nodes; export it from a backup")]
     TooLarge,
-    #[error("its entries cannot be read")]
-    UnreadableEntries,
-    #[error("a newer program has stored it; ask one of its nodes")]
-    Newer,
+    #[error("only version {0} of the state can read it; ask a node of that version, or deploy it again")]
+    Newer(u32),
+    #[error("its lines are incomplete: {0}")]
+    NewerEntry(NewerEntry),
     #[error("its stored state is damaged")]
     Damaged,
     #[error("it has no `new(EntityId)`")]

@@ -259,12 +259,22 @@ impl<'a> Resolver<'a> {
             self.map_bytes += header.bytes;
             return Ok(());
         }
+        // An entry with a new variant is missing from this program's exports and diffs, so nobody has chosen to replace it.
+        if wanted.emptied.is_some()
+            && let Some(newer) = stored.and_then(|stored| stored.raw().first_new_entry())
+        {
+            return Err(ImportError::wrong(self.planned.line, newer.to_string()));
+        }
+
         let mut diff = MapDiff::default();
         let mut tally = MapTally::default();
         let mut replaced_bytes = 0;
         let mut entries = StoredEntries::new(stored, wanted);
         for (key, slot) in &wanted.entries {
             let entry = entries.get(key);
+            if let Some(newer) = stored.zip(entry.as_ref()).and_then(|(map, entry)| map.raw().new_entry(key, entry)) {
+                return Err(ImportError::wrong(slot.line, newer.to_string()));
+            }
             let old = stored.zip(entry.as_ref()).map(|(stored, entry)| stored.value(entry));
             let new = self.apply(part, slot, old.as_deref())?;
             let doubted = slot.may_be_rounded.then_some(slot.line);

@@ -17,7 +17,7 @@ use crate::entity::EntityTypes;
 use crate::state::declared::has_push;
 use crate::state::map::Map;
 use crate::state::visit::VisitFields;
-use crate::state::{self, Persistent, ReadPage, SortKey, narrow};
+use crate::state::{self, NewerEntry, Persistent, SortKey, narrow};
 
 /// If the line of an entity would be longer, its values are written as their bytes. An import takes lines of up to 24 MiB.
 const READABLE_LINE_BYTES: usize = 23 << 20;
@@ -52,9 +52,10 @@ pub(super) fn entity<A: Persistent + FromId>(
         line = head(true)?;
     }
     out.write_all(line.as_bytes()).map_err(Unwritten::Output)?;
-    let mut entries = Entries { actor: &actor, lines, begin: &begin, out, written: Ok(0) };
+    let mut entries = Entries { actor: &actor, lines, begin: &begin, out, written: Ok(0), left_out: None };
     A::__visit(&mut entries);
-    entries.written
+    let written = entries.written?;
+    entries.left_out.map_or(Ok(written), |entry| Err(Unwritten::Entity(EntityError::NewerEntry(entry))))
 }
 
 /// Creates an actor with a stored state.
@@ -177,6 +178,8 @@ struct Entries<'a, A> {
     begin: &'a str,
     out: &'a mut dyn Write,
     written: Result<u64, Unwritten>,
+    /// One of the entries that have no line, because they have a new variant.
+    left_out: Option<NewerEntry>,
 }
 
 impl<A> VisitFields<A> for Entries<'_, A> {
@@ -194,11 +197,11 @@ impl<A> VisitFields<A> for Entries<'_, A> {
         let has_hidden_parts = self.lines.has_hidden_parts;
         let mut entries = get(self.actor).try_iter().map(|entry| {
             let (key, value) = entry?;
-            let value = values::write(&value, Style { has_hidden_parts, ..Style::default() })?;
-            Some((values::write_key(&key, has_hidden_parts), value))
+            let value = values::write(&value, Style { has_hidden_parts, ..Style::default() }).ok_or(None)?;
+            Ok((values::write_key(&key, has_hidden_parts), value))
         });
-        self.written =
-            write_entries(self.lines, self.begin, name, &mut entries, self.out).map(|written| before + written);
+        let written = write_entries(self.lines, self.begin, name, &mut entries, &mut self.left_out, self.out);
+        self.written = written.map(|written| before + written);
     }
 }
 
@@ -206,16 +209,24 @@ fn write_entries(
     lines: &JsonLines,
     begin: &str,
     map: &'static str,
-    entries: &mut dyn Iterator<Item = Option<(Json, Json)>>,
+    entries: &mut dyn Iterator<Item = Result<(Json, Json), Option<NewerEntry>>>,
+    left_out: &mut Option<NewerEntry>,
     out: &mut dyn Write,
 ) -> Result<u64, Unwritten> {
     let name = quoted(map);
     let mut written = 0;
     for entry in entries {
-        let unreadable = || Unwritten::Entity(EntityError::Entry(map));
-        let (key, member, value) = match entry.ok_or_else(unreadable)? {
-            (Json::Exact(key), Json::Exact(value)) => (key, "value", value),
-            (Json::Exact(key) | Json::Masked(key), Json::Exact(value) | Json::Masked(value)) => (key, "hidden", value),
+        let (key, member, value) = match entry {
+            Ok((Json::Exact(key), Json::Exact(value))) => (key, "value", value),
+            Ok((Json::Exact(key) | Json::Masked(key), Json::Exact(value) | Json::Masked(value))) => {
+                (key, "hidden", value)
+            }
+            Err(Some(new)) => {
+                // The newest version can read them all.
+                *left_out = left_out.take().filter(|earlier| earlier.version >= new.version).or(Some(new));
+                continue;
+            }
+            Err(None) => return Err(Unwritten::Entity(EntityError::Entry(map))),
         };
         let line = end(format!(r#"{begin},"map":{name},"key":{key},"{member}":{value}"#), lines);
         out.write_all(line.as_bytes()).map_err(Unwritten::Output)?;
@@ -229,13 +240,12 @@ pub(crate) fn readable(
     (mut state, events): Encoded,
     lines: &JsonLines,
     types: &EntityTypes,
-    entries: ReadPage<'_>,
 ) -> Result<Encoded, EntityError> {
     let layout = lines.layout;
     if version_of(&state) > Some(layout.version) {
-        let needed = types.needed_by(tag(&lines.entity_type), &state, &events, entries);
-        if needed.map_err(|_| EntityError::UnreadableEntries)? > layout.version {
-            return Err(EntityError::Newer);
+        let needed = types.needed_by(tag(&lines.entity_type), &state, &events);
+        if needed > layout.version {
+            return Err(EntityError::Newer(needed));
         }
         // After a rollback, this program sees only some of the fields.
         narrow(&mut state, layout).map_err(|_| EntityError::Damaged)?;

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::base::{Page, label};
+use crate::base::label;
+use crate::codec::tag;
 use crate::entity::EntityTypes;
 use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal};
 use crate::node::ops::lines::values::Json;
@@ -11,7 +12,7 @@ use crate::node::ops::lines::write::{Encoded, quoted, readable};
 use crate::node::ops::lines::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::node::ops::mirror::MirrorError;
 use crate::node::ops::mirror::program::{MirroredType, RenderError, Rendered};
-use crate::state::RawMap;
+use crate::state::{NewEntries, RawMap};
 use crate::storage::mirror::{Change, Field, MapHeader, MapSchema, TypeSchema};
 
 pub(super) struct Mirrored {
@@ -79,17 +80,10 @@ impl MirroredType for Mirrored {
     }
 
     fn render(&self, types: &EntityTypes, entity: &ReadEntity, state: &Encoded) -> Result<Rendered, RenderError> {
-        // Only the entries that go to the sink have to be readable.
-        let entries = |map, _| {
-            let rows = entity.rows.iter().filter_map(|(row, entry)| {
-                let (_, key) = row.map_and_key().filter(|(id, _)| *id == map)?;
-                Some((key.to_vec(), entry.clone()?))
-            });
-            Ok(Page { rows: rows.collect(), rest: None })
-        };
-        let state = readable(state.clone(), &self.lines, types, &entries).map_err(|_| RenderError::Newer)?;
-        let mut changes =
-            Changes { of: self, entity, fields: Vec::new(), maps: Vec::new(), rendered: Vec::new(), is_whole: true };
+        let new_entries = types.new_entries(tag(&self.lines.entity_type), &state.0, self.lines.layout.version);
+        let state = readable(state.clone(), &self.lines, types).map_err(|_| RenderError::Newer)?;
+        let (fields, maps, rendered) = Default::default();
+        let mut changes = Changes { of: self, entity, new_entries, fields, maps, rendered, is_whole: true };
         (self.lines.legible.visit)(&entity.id, &state, &mut changes).map_err(RenderError::Entity)?;
         changes.finish()
     }
@@ -99,6 +93,7 @@ impl MirroredType for Mirrored {
 struct Changes<'a> {
     of: &'a Mirrored,
     entity: &'a ReadEntity,
+    new_entries: Option<NewEntries>,
     /// Each as `"name":value`.
     fields: Vec<String>,
     maps: Vec<MapHeader>,
@@ -133,11 +128,15 @@ impl Receiver for Changes<'_> {
             self.rendered.push((Marked::Fields, Ok(Change::MapDropped { map: unstored })));
         }
 
+        let new_entries = self.new_entries.as_ref().and_then(|all| all.of_map(name, raw.header.since));
         let mut add = |origin: &Marked, key: &[u8], entry: Option<&Bytes>| {
             let refuse = |key: &str, why: &str| {
                 Err(RowRefusal { entry: Some(format!("{name}[{}]", label(&key))), why: why.to_owned() })
             };
+            let new = new_entries.as_ref().zip(entry).and_then(|(of_map, entry)| of_map.find(Some(key), entry));
             let change = match (key_json(key), entry) {
+                (Some(Json::Exact(key)), _) if let Some(new) = &new => refuse(&key, &new.to_string()),
+                (None, _) if let Some(new) = &new => refuse("?", &new.to_string()),
                 (Some(Json::Exact(key)), Some(entry)) => match value_json(entry) {
                     Some(value) => Ok(Change::Entry { map, key, value }),
                     None => refuse(&key, "this program cannot decode its value"),

@@ -245,13 +245,13 @@ impl Survey<'_> {
             true => Finding::new(
                 FindingKind::NewVariantUsed,
                 Status::Unavailable,
-                format!("{text}, and cannot run."),
-                format!("Deploy version {version} again. Nothing is lost, and the other entities keep working."),
+                format!("{text}, so the work that reads it fails."),
+                format!("Deploy version {version} again. Nothing is lost, and all other work goes on."),
             ),
             false => note(
                 FindingKind::NewVariantUsed,
                 format!("{text}."),
-                "Complete the deploy. After an undo, such entities wait for that version.",
+                "Complete the deploy. After an undo, the work that reads the variant waits for that version.",
             ),
         };
         if ids.is_empty() {

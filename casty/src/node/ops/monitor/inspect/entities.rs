@@ -20,7 +20,7 @@ use crate::entity::orders::Activity;
 use crate::entity::table::{Committed, MapEnds};
 use crate::ledger::{EFFECT_BYTES_MAX, FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE, millis};
 use crate::node::ops::report::{MonitorError, unread};
-use crate::state::{self, Layout, Persistent, Restoring, ShowFields, maps_in, split_name};
+use crate::state::{self, Layout, NewEntries, NewerEntry, Persistent, Restoring, ShowFields, maps_in, split_name};
 
 /// The committed state of an entity, and its work.
 #[derive(Clone, Debug, Serialize)]
@@ -71,6 +71,9 @@ pub struct EntityReport {
     /// The oldest version whose programs can read the state.
     #[serde(skip)]
     readable_from: Option<u32>,
+    /// The entries that some earlier version cannot read.
+    #[serde(skip)]
+    new_entries: Option<NewEntries>,
 }
 
 /// The state of an entity and the events after it. `Debug` leaves them out.
@@ -147,14 +150,20 @@ impl EntityReport {
         let Encoded(state, entries, env) = &self.state;
         let shown = match state {
             _ if actor != self.actor => Err(ShowError::OtherActor),
-            _ if self.readable_from > Some(layout.version) => Err(ShowError::Newer),
+            _ if let Some(needed) = self.readable_from.filter(|it| *it > layout.version) => {
+                Err(ShowError::Newer(needed))
+            }
             None => Err(ShowError::TooLarge),
             Some((state, events)) => stack::on_large(|| {
                 let _inside = env.enter();
-                let _maps = Restoring::with(entries.clone());
+                let new_entries = self.new_entries.clone().map(|it| NewEntries { program: layout.version, ..it });
+                let _maps = Restoring::with(entries.clone(), new_entries);
                 let mut state = state.clone();
                 state::narrow(&mut state, layout).map_err(|_| ShowError::Damaged)?;
-                catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or(Err(ShowError::Panicked))
+                // `after_restore` may read a map.
+                catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or_else(|panic| {
+                    Err(panic.downcast().map_or(ShowError::Panicked, |it| ShowError::NewerEntry(*it)))
+                })
             }),
         };
         shown.map_err(|why| MonitorError::Refused(format!("cannot show the values: {why}")))
@@ -170,8 +179,10 @@ enum ShowError {
     Undecodable,
     #[error("the entity has another actor")]
     OtherActor,
-    #[error("a newer program has stored them; ask one of its nodes")]
-    Newer,
+    #[error("only version {0} of the state can read them; ask a node of that version, or deploy it again")]
+    Newer(u32),
+    #[error(transparent)]
+    NewerEntry(NewerEntry),
     #[error("the state and its events are too large")]
     TooLarge,
     #[error("the stored bytes are damaged")]
@@ -239,6 +250,7 @@ impl Inspectors {
         });
         let version = decoded.as_ref().map(|(state, _)| state.version);
         let stuck = stuck.iter().filter(|stuck| (stuck.entity_type(), stuck.entity()) == (entity_type, &id));
+        let tag = inspector.declaration.tag();
 
         Ok(EntityReport {
             entity_type: entity_type.to_owned(),
@@ -250,10 +262,8 @@ impl Inspectors {
             bytes,
             bytes_max: EFFECT_BYTES_MAX as u64,
             version,
-            readable_from: state.as_ref().map(|(state, events)| {
-                let shown = |map, span| state::page_of(&entries, map, span);
-                self.entity_types.needed_by(inspector.declaration.tag(), state, events, &shown).unwrap_or(u32::MAX)
-            }),
+            readable_from: state.as_ref().map(|(state, events)| self.entity_types.needed_by(tag, state, events)),
+            new_entries: state.as_ref().and_then(|(state, _)| self.entity_types.new_entries(tag, state, 0)),
             current_version: inspector.declaration.state.last().map_or(1, |shape| shape.version),
             fields: fields.collect(),
             live,

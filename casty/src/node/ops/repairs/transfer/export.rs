@@ -19,7 +19,6 @@ use crate::node::ops::lines::{JsonLines, UNKNOWN_EXCEPTION};
 use crate::node::ops::repairs::Repairs;
 use crate::node::ops::report::MonitorError;
 use crate::node::ops::restore::offline::inspection::tables_of_backup;
-use crate::state::Restoring;
 
 /// The most entities that a summary names, of each kind.
 const NAMED_ENTITIES_MAX: usize = 10;
@@ -137,9 +136,13 @@ impl Selection {
     ) -> Result<u64, Unwritten> {
         let state = stored.readable(&self.lines, types).map_err(Unwritten::Entity)?;
         let _inside = env.enter();
-        let _maps = Restoring::with(stored.entries.clone());
+        let _maps = stored.restoring(&self.lines, types);
         let written = catch_unwind(AssertUnwindSafe(|| (self.lines.write)(&self.lines, &stored.id, &state, out)));
-        written.unwrap_or(Err(Unwritten::Entity(EntityError::Panicked)))
+        written.unwrap_or_else(|panic| {
+            // `after_restore` may read a map.
+            let why = panic.downcast().map_or(EntityError::Panicked, |entry| EntityError::NewerEntry(*entry));
+            Err(Unwritten::Entity(why))
+        })
     }
 }
 

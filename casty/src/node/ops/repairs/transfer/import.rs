@@ -28,7 +28,7 @@ use crate::node::ops::lines::undo::UndoPoint;
 use crate::node::ops::lines::{ImportError, ImportReport, ImportedEntity, JsonLines};
 use crate::node::ops::repairs::Repairs;
 use crate::node::ops::report::{MonitorError, unread};
-use crate::state::{Restoring, maps_in, split_name};
+use crate::state::{maps_in, split_name};
 
 /// The most values that the diffs of one call list together.
 const DIFF_VALUES_MAX: usize = 10_000;
@@ -195,7 +195,7 @@ impl Import {
         let is_newer = stored.as_ref().is_some_and(|stored| stored.is_newer(lines));
         Ok(move || {
             let state = stored.as_ref().and_then(|stored| stored.readable(&types[own.entity_type], &entity_types).ok());
-            let _maps = stored.as_ref().map(|stored| Restoring::with(stored.entries.clone()));
+            let _maps = stored.as_ref().map(|stored| stored.restoring(&types[own.entity_type], &entity_types));
             let found = match (&stored, &state) {
                 (Some(stored), Some(state)) => Found::State(state, stored.records),
                 (Some(_), None) => Found::Unreadable,

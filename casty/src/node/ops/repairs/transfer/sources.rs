@@ -10,12 +10,13 @@ use tokio::runtime::Handle;
 
 use crate::base::{BoxError, Direction, EntityId, Page, RangeScan, Span};
 use crate::codec::fields::{StateBytes, version_of};
+use crate::codec::tag;
 use crate::entity::table::{Committed, EntryPage, IdRange, Row, SharedState};
 use crate::entity::{EntityTypes, Inspector, ScanError};
 use crate::node::ops::lines::JsonLines;
 use crate::node::ops::lines::error::EntityError;
 use crate::node::ops::lines::write::{Encoded, readable};
-use crate::state::{StoredEntries, maps_in, page_of, split_name};
+use crate::state::{Restoring, StoredEntries, maps_in, split_name};
 
 /// The most entities that are read from the cluster at a time.
 pub(super) const READ_AHEAD_MAX: usize = 32;
@@ -42,10 +43,17 @@ impl Stored {
         self.state.as_ref().and_then(|(state, _)| version_of(state)) > Some(lines.layout.version)
     }
 
-    /// Returns the state with the fields that this program knows. This may wait for the entries of its maps.
+    /// Returns the state with the fields that this program knows.
     pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, EntityError> {
         let state = self.state.clone().ok_or(EntityError::TooLarge)?;
-        readable(state, lines, types, &|map, span| page_of(&*self.entries, map, span))
+        readable(state, lines, types)
+    }
+
+    /// Gives the maps that this thread restores their entries.
+    pub(super) fn restoring(&self, lines: &JsonLines, types: &EntityTypes) -> Restoring {
+        let new_entries =
+            |(state, _): &Encoded| types.new_entries(tag(&lines.entity_type), state, lines.layout.version);
+        Restoring::with(self.entries.clone(), self.state.as_ref().and_then(new_entries))
     }
 }
 
