@@ -49,6 +49,11 @@ impl Gate {
         self.lock().breaks
     }
 
+    /// Returns whether the frames of this kind are held back.
+    pub(super) fn holds(&self, kind: Kind) -> bool {
+        self.lock().held.contains(&kind)
+    }
+
     /// Returns whether a frame of this kind may pass.
     pub(super) fn passes(&self, kind: Kind) -> bool {
         let mut state = self.lock();

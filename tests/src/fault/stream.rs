@@ -81,7 +81,7 @@ impl AsyncWrite for FaultStream {
         if me.outgoing.frames.passed.len() > PASSED_BYTES_MAX {
             ready!(me.poll_passed(cx))?;
         }
-        me.outgoing.frames.take(bytes);
+        me.outgoing.frames.take(bytes, &me.outgoing.gate);
         me.outgoing.frames.sort(&me.outgoing.gate);
         if let Poll::Ready(Err(error)) = me.poll_passed(cx) {
             return Poll::Ready(Err(error));
@@ -129,7 +129,7 @@ impl AsyncRead for FaultStream {
             if read.filled().is_empty() {
                 return Poll::Ready(Ok(()));
             }
-            frames.take(read.filled());
+            frames.take(read.filled(), gate);
         }
     }
 }

@@ -1,5 +1,7 @@
 //! Many large replies at the same time.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use casty::cluster::Kind;
@@ -31,13 +33,16 @@ async fn handlers_wait_for_a_node_that_receives_no_replies_while_other_nodes_are
         cluster.hold(leader, reader, Kind::REPLY);
     }
     let before = made("held-");
-    let asking = tokio::spawn(async move {
-        let fetching = (0..REPLIES).map(|n| {
-            let library = all.entity(format!("held-{n}"));
-            async move { library.fetch(Fetch { bytes: REPLY_BYTES }).timeout(Duration::from_secs(60)).await }
-        });
-        join_all(fetching).await
+    let ended = Arc::new(AtomicUsize::new(0));
+    let fetching = (0..REPLIES).map(|n| {
+        let (library, ended) = (all.entity(format!("held-{n}")), ended.clone());
+        async move {
+            let text = library.fetch(Fetch { bytes: REPLY_BYTES }).timeout(Duration::from_secs(60)).await;
+            ended.fetch_add(1, Ordering::Relaxed);
+            text
+        }
     });
+    let asking = tokio::spawn(join_all(fetching));
     eventually(DEADLINE, "the first replies are created", || made("held-") > before).await;
     // Each entity still answers the other nodes, however many requests of the reader wait. Continue until no new replies are
     // created, because then all remaining handlers wait.
@@ -52,6 +57,7 @@ async fn handlers_wait_for_a_node_that_receives_no_replies_while_other_nodes_are
             assert!(join_all(pings).await.iter().all(|answer| *answer == Ok(true)));
         }
     }
+    assert_eq!(ended.load(Ordering::Relaxed), 0, "the replies are held back");
     assert!(made("held-") - before <= CREATED_MAX, "{} replies were created", made("held-") - before);
     cluster.network.heal();
     let texts = asking.await.unwrap();
