@@ -8,7 +8,7 @@ use crate::node::ops::report::{Finding, FindingKind, Status};
 
 /// Returns a finding if the last attempt of some listed work has exceeded a limit. Unlike an outage of another system,
 /// that does not end by itself, and no caller gets the error.
-pub(in crate::node::ops::monitor) fn work_over_limit(stuck: &[Stuck]) -> Option<Finding> {
+pub(crate) fn work_over_limit(stuck: &[Stuck]) -> Option<Finding> {
     let mut over_limit = stuck.iter().filter(|stuck| Refusal::names_limit(stuck.reason()));
     let oldest = over_limit.next()?;
     let count = 1 + over_limit.count();
