@@ -10,6 +10,9 @@ use crate::errors::Errors;
 /// The name of the attribute on a field, and of the argument of `#[message]`.
 pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 
+/// The attribute of a field that earlier programs lack.
+pub(crate) const ADDED: &str = "added";
+
 /// The names of arguments of `#[actor]` and of its handlers.
 pub(crate) const UNDO_ON_ERR: &str = "undo_on_err";
 pub(crate) const TRANSIENT: &str = "transient";

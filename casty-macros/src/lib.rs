@@ -36,6 +36,10 @@ use proc_macro::TokenStream;
 /// only another version refuses the message with a typed error. While programs with both versions run, an actor can handle both:
 /// define a type for each version, both with the same wire name.
 ///
+/// To add a field without a new version, put it last and mark it with `#[added]`. Programs without the field still read the type, and
+/// `casty::guide::deploys` says when they keep the field, lack it or are refused. With
+/// `#[added(may_drop)]`, they drop it instead of being refused. Its default must be `None`, zero, `false`, empty or a first variant.
+///
 /// `#[message(self_describing)]` encodes the message, and the reply to it, in a format that describes itself. `#[self_describing]` does
 /// this for one field. These attributes of serde need it, and so do types such as `serde_json::Value`: see `casty::guide::state`.
 ///
@@ -82,7 +86,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   reply. If the last path segment of the return type is `Result`, the caller gets its error as a typed error. With an alias of
 ///   another name, the caller gets the whole `Result` as its value.
 /// - Handlers whose arguments form the message: methods with `#[message]`. They take any number of owned arguments, each with a
-///   name. The attribute takes the arguments of [`macro@message`], and an argument may have `#[self_describing]`.
+///   name. The attribute takes the arguments of [`macro@message`], and an argument may have `#[added]` or `#[self_describing]`.
 ///   `#[message(derive(Debug, schemars::JsonSchema))]` derives traits for the message, which then has the documentation of the method.
 /// - `fn new(id: EntityId) -> Self`, which creates the actor from an ID. Entities need it.
 /// - `on_start(&mut self) -> Result<(), BoxError>` and `on_stop(&mut self)`, `fn` or `async fn`, optionally with `ctx`. They run

@@ -33,6 +33,7 @@ pub use crate::base::{BoxError, EntityId};
 pub use crate::cell::{EndRun, HandlesFlow, Run, RunId, end_run, handle_run, show_result};
 pub use crate::cell::{Flow, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
 pub use crate::cell::{FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
+pub use crate::codec::added::AddedField;
 pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
 pub use crate::ledger::{FlowOf, Outcome, RunRules, StepTypes};
@@ -40,12 +41,12 @@ pub use crate::self_describing;
 pub use crate::state::declared::{Declared, MapOf};
 pub use crate::state::index::{Index, IndexOf, IndexValues};
 pub use crate::state::map::{MapField, RawMap, convert_entry};
-pub use crate::state::read_event;
 pub use crate::state::sort_key::SortKey;
 pub use crate::state::visit::VisitFields;
 pub use crate::state::{
     Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, ShowFields, StateError,
 };
+pub use crate::state::{read_event, upcast_event};
 
 /// The traits with which generated code looks at a reply. One import of all of them is cheaper to compile.
 pub mod replies {

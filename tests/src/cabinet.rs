@@ -93,7 +93,11 @@ pub fn decoders() -> Vec<Decoder> {
     let message = Decoder { name: "message", run: decoders::message::<Cabinet>, samples: messages };
     let state = Decoder { name: "state", run: decoders::state::<Cabinet>, samples: states };
     let import = Decoder { name: "import", run: decoders::import::<Cabinet>, samples: imports };
-    decoders::ALL.iter().copied().chain([message, state, import, crate::letter::DECODER]).collect()
+    decoders::ALL
+        .iter()
+        .copied()
+        .chain([message, state, import, crate::letter::DECODER, crate::invoice::DECODER])
+        .collect()
 }
 
 fn file() -> File {

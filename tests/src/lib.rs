@@ -17,6 +17,7 @@ pub mod fixtures;
 pub mod gates;
 pub mod growth;
 pub mod health;
+pub mod invoice;
 pub mod journal;
 pub mod letter;
 pub mod load;

@@ -12,7 +12,7 @@ use super::model::Model;
 use super::modules::Crate;
 use super::namespace::{self, Import};
 use super::source::{File, Item, text_from};
-use crate::attr::{Args, SELF_DESCRIBING};
+use crate::attr::{ADDED, Args, SELF_DESCRIBING};
 use crate::errors::Errors;
 use crate::{fallback, recover};
 
@@ -22,7 +22,8 @@ pub(crate) fn expand(attribute: &str, item: &TokenStream) -> Option<TokenStream>
     if !item.clone().into_iter().any(|token| recover::is_word(&token, "fn")) {
         return None;
     }
-    let mut method: ImplItemFn = syn::parse2(recover::without_attributes(item.clone(), &[SELF_DESCRIBING])).ok()?;
+    let mut method: ImplItemFn =
+        syn::parse2(recover::without_attributes(item.clone(), &[SELF_DESCRIBING, ADDED])).ok()?;
     let text = text_from(item.clone(), "fn");
     let place = File::of(method.sig.ident.span()).and_then(|file| find(&Item::all(&file.text), &text));
     if place.is_none() && method.sig.inputs.is_empty() {

@@ -123,6 +123,7 @@ impl Model {
                     for input in method.sig.inputs.iter_mut().filter(|_| message.is_some()) {
                         if let FnArg::Typed(input) = input {
                             attr::take(&mut input.attrs, attr::SELF_DESCRIBING);
+                            attr::take(&mut input.attrs, attr::ADDED);
                         }
                     }
                     // An editor shows the signature as it is written.

@@ -31,6 +31,8 @@ pub(crate) struct Field {
     pub(crate) ty: TokenStream,
     /// The attribute `#[self_describing]`, if the argument has it.
     pub(crate) self_describing: Option<Attribute>,
+    /// The attribute `#[added]`, if the argument has it.
+    pub(crate) added: Option<Attribute>,
 }
 
 impl OwnMessage {
@@ -84,7 +86,8 @@ impl Field {
         match &*input.pat {
             Pat::Ident(pat) if pat.by_ref.is_none() && pat.subpat.is_none() => {
                 let self_describing = attr::find(&input.attrs, &[attr::SELF_DESCRIBING]).cloned();
-                Ok(Self { ident: pat.ident.clone(), ty: self_type::resolve(&input.ty, actor), self_describing })
+                let added = attr::find(&input.attrs, &[attr::ADDED]).cloned();
+                Ok(Self { ident: pat.ident.clone(), ty: self_type::resolve(&input.ty, actor), self_describing, added })
             }
             pat => {
                 let message =

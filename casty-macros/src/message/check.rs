@@ -14,6 +14,9 @@ pub(crate) fn check(model: &Model, errors: &mut Errors) {
     if let (Data::Union(data), false) = (&model.item.data, local) {
         errors.add(data.union_token, "a message must be a struct or an enum: serde cannot serialize a union");
     }
+    if let Err(error) = &model.added {
+        errors.push(error.clone());
+    }
     match model.item.generics.params.first() {
         Some(GenericParam::Lifetime(lifetime)) => {
             errors.add(lifetime, "a message cannot have lifetimes, because it must own its data: use `String` instead of `&str`");

@@ -4,7 +4,6 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
 use syn::{Attribute, Data, DeriveInput, Visibility};
 
-use super::Parts;
 use super::model::Model;
 use super::{check, format};
 use crate::path::{self, Casty};
@@ -13,27 +12,27 @@ use crate::{editor, self_type, types};
 /// The most fields that casty's `Arguments` can serialize.
 const LISTED_FIELDS: usize = 16;
 
-/// Returns serde's traits, `Message` and `WireMessage` for the message at `path`.
-pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
+/// Returns the attributes of the definition, and serde's traits, `Message` and `WireMessage` for the message at `path`.
+pub(super) fn parts(model: &Model, at: &TokenStream) -> (TokenStream, TokenStream) {
     if model.args.local.is_some() {
-        return Parts { derives: TokenStream::new(), impls: local(model, at) };
+        return (TokenStream::new(), local(model, at));
     }
     let types = model.field_types();
     let wire = wire_message(model, at);
     let is_plain = model.args.self_describing.is_none() && !model.has_attributes_of_serde();
     if is_plain && editor::is_asking() {
         let serde = serde_stubs(model, at);
-        return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
+        return (TokenStream::new(), quote!(#serde #wire));
     }
     // Stored fingerprints depend on how a message gets its serde code, and the releases give these types the derives.
     let is_plain = is_plain && !types.iter().any(|ty| ty.to_token_stream().to_string().contains("$crate"));
     if is_plain && model.is_of_method && types.len() <= LISTED_FIELDS {
         let serde = listed_serde(model, at);
-        return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
+        return (TokenStream::new(), quote!(#serde #wire));
     }
     if is_plain && !types.is_empty() {
         let serde = checked_serde(model, at);
-        return Parts { derives: TokenStream::new(), impls: quote!(#serde #wire) };
+        return (TokenStream::new(), quote!(#serde #wire));
     }
     let (casty, serde) = (Casty, path::serde());
     let derives = quote! {
@@ -41,10 +40,10 @@ pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
         #[serde(crate = #serde)]
     };
     if model.args.self_describing.is_none() {
-        return Parts { derives, impls: wire };
+        return (derives, wire);
     }
     let serde = self_describing_serde(at);
-    Parts { derives: quote!(#derives #[serde(remote = "Self")]), impls: quote!(#serde #wire) }
+    (quote!(#derives #[serde(remote = "Self")]), quote!(#serde #wire))
 }
 
 /// Implements serde's traits for the message of a method, with much less code than the derives have.

@@ -1,5 +1,6 @@
 //! The macro `#[message]`.
 
+mod added;
 mod check;
 mod expand;
 mod format;
@@ -7,9 +8,9 @@ mod model;
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
-use syn::{DeriveInput, LitStr};
+use syn::{Attribute, DeriveInput, LitStr};
 
-use crate::attr::{Args, SELF_DESCRIBING};
+use crate::attr::{ADDED, Args, SELF_DESCRIBING};
 use crate::errors::Errors;
 use crate::path::with_crate;
 use crate::{fallback, recover};
@@ -29,7 +30,7 @@ fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream
     {
         let name = parsed.ident.to_token_stream();
         let stubs = expand::stubs(&Model::new(parsed, args), &name);
-        let item = recover::without_attributes(item, &["serde", SELF_DESCRIBING]);
+        let item = recover::without_attributes(item, &["serde", SELF_DESCRIBING, ADDED]);
         let guard = fallback::unparsed();
         return fallback::with_errors(errors.into_error(), quote!(#item #stubs #guard));
     }
@@ -41,7 +42,7 @@ fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream
         }
     };
     let (item, ident) = (&model.item, model.item.ident.to_token_stream());
-    let Parts { derives, impls } = parts(&model, &ident, errors);
+    let Parts { derives, impls, .. } = parts(&model, &ident, errors);
     quote!(#derives #item #impls)
 }
 
@@ -51,6 +52,8 @@ pub(crate) struct Parts {
     pub(crate) derives: TokenStream,
     /// The implemented traits.
     pub(crate) impls: TokenStream,
+    /// The attribute that each added field needs in the definition.
+    pub(crate) added: Vec<Attribute>,
 }
 
 /// Returns the code for a message that is defined at `path`. `item` describes it with types that have a name here.
@@ -71,10 +74,15 @@ pub(crate) fn expand_outside(
 fn parts(model: &Model, path: &TokenStream, mut errors: Errors) -> Parts {
     check::check(model, &mut errors);
     match errors.into_error() {
-        None => expand::parts(model, path),
+        None => {
+            let (derives, mut impls) = expand::parts(model, path);
+            let fields = model.added.as_deref().unwrap_or_default();
+            impls.extend(fields.iter().map(|field| field.expand(path)));
+            Parts { derives, impls, added: fields.iter().map(|field| field.attribute(&model.item.ident)).collect() }
+        }
         Some(error) => {
             let impls = fallback::with_errors(error, expand::stubs(model, path));
-            Parts { derives: TokenStream::new(), impls }
+            Parts { derives: TokenStream::new(), impls, added: Vec::new() }
         }
     }
 }

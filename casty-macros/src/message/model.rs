@@ -3,6 +3,7 @@
 use proc_macro2::TokenStream;
 use syn::{Attribute, Data, DeriveInput, Field, Type};
 
+use super::added::{self, AddedField};
 use crate::attr::{self, Args};
 use crate::path;
 
@@ -14,6 +15,8 @@ pub(crate) struct Model {
     pub(crate) args: Args,
     /// Whether its fields are the arguments of a method.
     pub(crate) is_of_method: bool,
+    /// The fields with `#[added]`, or the first mistake in them.
+    pub(crate) added: syn::Result<Vec<AddedField>>,
 }
 
 impl Model {
@@ -25,19 +28,25 @@ impl Model {
         Ok(Self::new(syn::parse2(item).map_err(refused)?, args))
     }
 
-    /// Replaces each `#[self_describing]` of the item by an attribute of serde.
+    /// Replaces each `#[added]` and `#[self_describing]` of the item by an attribute of serde.
     pub(crate) fn new(mut item: DeriveInput, args: Args) -> Self {
+        if args.local.is_some() {
+            // The message is never encoded.
+            added::remove_all(&mut item);
+        }
+        let added = added::take_all(&mut item);
+
         let fields: Vec<_> = match &mut item.data {
             Data::Struct(data) => data.fields.iter_mut().collect(),
             Data::Enum(data) => data.variants.iter_mut().flat_map(|variant| &mut variant.fields).collect(),
             Data::Union(_) => Vec::new(),
         };
         for field in fields {
-            if attr::take(&mut field.attrs, attr::SELF_DESCRIBING).is_some() && args.local.is_none() {
+            if attr::take(&mut field.attrs, attr::SELF_DESCRIBING).is_some() && args.local.is_none() && added.is_ok() {
                 field.attrs.push(path::self_describing());
             }
         }
-        Self { item, args, is_of_method: false }
+        Self { item, args, is_of_method: false, added }
     }
 
     /// Returns the types of all fields, in order.

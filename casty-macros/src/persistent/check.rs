@@ -81,6 +81,13 @@ pub(crate) fn fields<'a>(model: &'a Model, errors: &mut Errors) -> Vec<Field<'a>
     for member in model.self_describing.iter().filter(|member| fields.iter().all(|field| field.member != **member)) {
         errors.add(member, "this field is not persistent: remove `#[self_describing]`");
     }
+    for member in &model.added {
+        let name = quote::ToTokens::to_token_stream(member);
+        let message = format!(
+            "`#[added]` is for the fields of a `#[message]`: remove it, raise the `version` of the state, and write `default({name})`"
+        );
+        errors.add(member, message);
+    }
     if !args.named.is_empty() {
         // `maps(…)` makes its fields persistent too.
         let is_map = |field: &Field<'_>| args.maps.iter().any(|map| unraw(&map.field) == field.name());

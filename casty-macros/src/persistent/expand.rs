@@ -193,7 +193,7 @@ impl Events {
         let applied = casty.bound(&quote!(#ident #ty_generics), "EventSourced");
         let upcasts = model.args.upcasts.iter().map(|upcast| {
             let (from, path) = (&upcast.from, &upcast.path);
-            quote!(#from => #casty::read_event::<Self, _, #event>(stored, event, #path)?,)
+            quote!(#from => #casty::upcast_event::<Self, _, #event>(stored, event, #path)?,)
         });
         Self {
             checks: quote! {
@@ -206,7 +206,7 @@ impl Events {
                 fn replay(&mut self, stored: u32, event: &[u8]) -> ::core::result::Result<(), #casty::StateError> {
                     let event = match stored {
                         #(#upcasts)*
-                        _ => #casty::read_event::<Self, #event, #event>(stored, event, ::core::convert::identity)?,
+                        _ => #casty::read_event::<Self, #event>(stored, event)?,
                     };
                     #casty::EventSourced::apply(self, event);
                     ::core::result::Result::Ok(())

@@ -16,6 +16,8 @@ pub(crate) struct Model {
     pub(crate) args: Args,
     /// The fields with `#[self_describing]`. The item no longer has these attributes.
     pub(crate) self_describing: Vec<Member>,
+    /// The fields with `#[added]`, which is a mistake here.
+    pub(crate) added: Vec<Member>,
 }
 
 /// The arguments of `#[persistent]`.
@@ -85,12 +87,18 @@ impl Model {
     /// Removes the attributes that the macro reads from the struct.
     pub(crate) fn new(args: Args, mut item: DeriveInput) -> Self {
         let mut self_describing = Vec::new();
+        let mut added = Vec::new();
+        // The attribute then belongs to the other macro.
+        let is_message = attr::find(&item.attrs, &["message"]).is_some();
         if let Data::Struct(data) = &mut item.data {
             for (member, field) in data.fields.clone().members().zip(&mut data.fields) {
+                if !is_message && attr::take(&mut field.attrs, attr::ADDED).is_some() {
+                    added.push(member.clone());
+                }
                 self_describing.extend(attr::take(&mut field.attrs, attr::SELF_DESCRIBING).map(|_| member));
             }
         }
-        Self { item, args, self_describing }
+        Self { item, args, self_describing, added }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::codec::described::SelfDescribing;
-use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode, encode_checked};
+use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode_reply, encode_checked};
 use crate::codec::{buffer, stack};
 use crate::ledger::{Refusal, StoredMessage};
 use crate::state::ShowFields;
@@ -118,7 +118,7 @@ impl<T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static> WireRep
         encode: |reply, out| {
             Format::of(Shape::of_written::<SelfDescribing<T>>).encode(&SelfDescribing(reply), Use::Reply, out)
         },
-        decode: |bytes| decode(bytes).map(|SelfDescribing(reply)| reply),
+        decode: |bytes| decode_reply(bytes).map(|SelfDescribing(reply)| reply),
     };
 
     fn shape() -> Shape {
@@ -130,7 +130,7 @@ impl<T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static> WireRep
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        decode(bytes)
+        decode_reply(bytes)
     }
 }
 

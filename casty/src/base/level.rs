@@ -144,6 +144,9 @@ impl Level {
     /// The level from which a client tells an entity that nobody reads its reply.
     pub(crate) const MARKED_SENDS: u16 = 5;
 
+    /// The level from which a value may have added fields.
+    pub(crate) const ADDED_FIELDS: u16 = 5;
+
     /// The level from which stored messages have seeds, and the keys of a run follow from its cause.
     pub(crate) const SEEDS: u16 = 4;
 

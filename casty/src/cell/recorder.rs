@@ -121,9 +121,10 @@ impl Records {
             // The entries of a map must not be stored without the fields that have changed with it, so the next record has all.
             is_current_version = false;
         }
+        let narrowed = kept.and_then(|kept| Some((kept, state.clone()?)));
         let mut state = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
-        if let Some(kept) = kept {
-            state.keep(kept);
+        if let Some((kept, narrowed)) = narrowed {
+            state.keep(kept, &narrowed);
         }
         let records = Self { version, state, stored, data, restored_as: None };
         instance.existence().has_state = records.has_state();
@@ -416,6 +417,7 @@ impl Recorder<'_> {
 
     /// Remembers the restored fields, so that no transient handler is blamed for their difference from the last record.
     fn note_restored(&mut self) {
+        self.records.state.note_restored(|saver| self.shared.deep.watch(|| self.instance.save(saver)));
         self.records.restored_as = None;
         if self.instance.has_transient_handlers() && self.has_changed_state() {
             self.records.restored_as = self.fingerprint();
@@ -493,7 +495,8 @@ impl Recorder<'_> {
             Stored::Nothing | Stored::State => &fields[..],
         };
         let _maps = data.as_deref().map(Data::restoring);
-        let before = Before { fields: &fields, is_known, stored, maps: self.instance.declared().maps };
+        let maps = self.instance.declared().maps;
+        let before = Before { fields: &fields, is_known, stored, maps, layout, is_newer: state.keeps_newer_fields() };
         if let Some(amendment) = amendment
             && !(is_known && replacement::has_values_of(amendment, &before, *records)?)
         {
@@ -626,7 +629,7 @@ impl From<RecordError> for Unrecorded {
             RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
                 Refusal::to_encode(Payload::State, &error).into()
             }
-            RecordError::BelowLevel => Refusal::other(why).into(),
+            RecordError::BelowLevel | RecordError::Protected { .. } => Refusal::other(why).into(),
             RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
             other => Self::Broken(other.into()),
         }

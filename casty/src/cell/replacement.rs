@@ -6,8 +6,8 @@ use crate::base::BoxError;
 use crate::codec::fields::StateBytes;
 use crate::ledger::{Amendment, Replacement};
 use crate::state::declared::has_push;
-use crate::state::map::{entry_in, with_entries, with_highest_of};
-use crate::state::{MapOf, headers_in, split_name};
+use crate::state::map::{entry_in, has_newer_entries, with_entries, with_highest_of};
+use crate::state::{Layout, MapOf, headers_in, split_name};
 
 /// The state of an entity before a replacement.
 pub(super) struct Before<'a> {
@@ -18,6 +18,9 @@ pub(super) struct Before<'a> {
     /// The stored state, which may be unreadable.
     pub(super) stored: &'a [u8],
     pub(super) maps: &'a [MapOf],
+    pub(super) layout: &'static Layout,
+    /// Whether a newer version has stored the entity.
+    pub(super) is_newer: bool,
 }
 
 /// Returns whether the entity still has the values from which an amendment was computed. This reads the stored entries of maps.
@@ -53,6 +56,9 @@ pub(super) fn apply(
     before: &Before<'_>,
 ) -> Result<(Bytes, Vec<String>), BoxError> {
     let mut state = StateBytes::decode(before.fields)?;
+    if before.is_newer {
+        check_replaced_maps(replacement, &state, before.layout)?;
+    }
     let fields = with_used_keys(&replacement.fields, before)?;
     let mut changed = Vec::new();
     for (name, value) in &fields {
@@ -69,7 +75,7 @@ pub(super) fn apply(
         let mut changes = set.chain(removed).peekable();
         if changes.peek().is_some() {
             let (name, field) = field_of(map, &state)?;
-            filled.push((name, with_entries(field, changes)?));
+            filled.push((name, with_entries(before.layout, name, field, changes)?));
         }
     }
     for (name, field) in &filled {
@@ -77,6 +83,22 @@ pub(super) fn apply(
         changed.push((*name).to_owned());
     }
     Ok((state.encode()?.into(), changed))
+}
+
+/// Fails if a whole map would be replaced whose entries have added fields that this program lacks. Its export has left them out.
+fn check_replaced_maps(replacement: &Replacement, state: &StateBytes<'_>, layout: &Layout) -> Result<(), BoxError> {
+    for (name, _) in &replacement.fields {
+        let (map, part) = split_name(name);
+        let Some(stored) = state.fields.get(name.as_str()).filter(|_| !part.is_empty()) else { continue };
+        if has_newer_entries(layout, name, stored)? {
+            let why = format!(
+                "a newer version has added fields to the entries of `{map}`, and replacing that map would lose them; deploy that \
+                 version, or change single entries"
+            );
+            return Err(why.into());
+        }
+    }
+    Ok(())
 }
 
 /// Returns the new fields, in which each map with `push` knows the keys that it has had in the stored state.
@@ -102,7 +124,14 @@ mod tests {
         let amendment = Amendment { records: 1, fields: vec![("tags".to_owned(), hashes)], ..Amendment::default() };
         for (value, records, fits) in [(b"ba", 2, true), (b"ab", 1, true), (b"ab", 2, false), (b"cd", 1, false)] {
             let fields = StateBytes { version: 1, fields: Fields::from([("tags", &value[..])]) }.encode().unwrap();
-            let before = Before { fields: &fields, is_known: true, stored: &fields, maps: &[] };
+            let before = Before {
+                fields: &fields,
+                is_known: true,
+                stored: &fields,
+                maps: &[],
+                layout: &Layout::NONE,
+                is_newer: false,
+            };
             assert_eq!(has_values_of(&amendment, &before, records).unwrap(), fits, "{value:?}, {records}");
         }
     }

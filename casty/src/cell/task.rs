@@ -31,7 +31,7 @@ use crate::actor::scope::{self, Held};
 use crate::actor::system::stop_queue::STOP_MAX;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::ledger::{
     Act, Asker, Beginning, Fate, Guard, Handlers, Ledger, NoTable, Operation, Owner, Payload, Refusal,
 };

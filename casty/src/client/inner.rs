@@ -49,7 +49,7 @@ pub(super) struct Inner {
 impl Inner {
     /// Sends a message to the client's node. Returns whether it was queued.
     pub(super) fn send_message(&self, to: NodeKey, message: &ClientMessage) -> bool {
-        let encoded = crate::codec::encode(message).unwrap_or_default();
+        let encoded = crate::codec::own::encode(message).unwrap_or_default();
         Links::send(&*self.links, to, Kind::DESK, &mut |out| out.extend_from_slice(&encoded)).is_ok()
     }
 

@@ -10,9 +10,11 @@ use bincode::error::EncodeError as BincodeError;
 use bincode::serde::EncodeError as SerdeError;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::decoder::{self, ReadError};
+use super::added::reader::UnknownRule;
+use super::added::tail::may_have_tail;
+use super::decoder::{self, ReadError, ReadValue};
 use super::stack::{self, Floor};
-use super::{Codec, DecodeError, EncodeError, TOO_DEEP};
+use super::{Codec, DecodeError, Doubt, EncodeError, Format, TOO_DEEP, Use, added};
 
 /// bincode 2: little-endian, variable-length integers.
 #[derive(Clone, Copy, Debug)]
@@ -23,25 +25,42 @@ impl Codec for Bincode {
 
     fn encode_into<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         let begin = out.len();
-        let mut encoded = write(value, out, Floor::near());
-        if encoded.as_ref().is_err_and(|why| is_too_deep(why)) {
-            out.truncate(begin);
-            stack::run_codec(stack::ENCODE_BYTES_MAX, &mut |floor| encoded = write(value, out, floor));
+        let (encoded, has_added_fields) = added::watch(|| encode_body(value, out));
+        if !has_added_fields {
+            return encoded;
         }
-        encoded.map_err(|why| encode_error(type_name::<T>(), &why))
+
+        // bincode has written them into the body.
+        out.truncate(begin);
+        let format = Format::unchecked();
+        let doubt = format.write(value, Use::Other, out)?;
+        doubt
+            .filter(Doubt::is_certain)
+            .map_or(Ok(()), |certain| format.verify(type_name::<T>(), Use::Other, &out[begin..], Some(certain)))
     }
 
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        check_end(bytes, read(stack::DECODE_BYTES_MAX, bytes)?)
+        decode_whole(bytes, stack::DECODE_BYTES_MAX, UnknownRule::RejectProtected)
     }
 
     fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-        check_end(bytes, read(usize::MAX, bytes)?)
+        decode_whole(bytes, usize::MAX, UnknownRule::Ignore)
     }
 
     fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usize), DecodeError> {
         read(stack::DECODE_BYTES_MAX, bytes).map(|(value, rest)| (value, bytes.len() - rest.len()))
     }
+}
+
+/// Appends a value without added fields to `out`.
+pub(crate) fn encode_body<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError> {
+    let begin = out.len();
+    let mut encoded = write(value, out, Floor::near());
+    if encoded.as_ref().is_err_and(|why| is_too_deep(why)) {
+        out.truncate(begin);
+        stack::run_codec(stack::ENCODE_BYTES_MAX, &mut |floor| encoded = write(value, out, floor));
+    }
+    encoded.map_err(|why| encode_error(type_name::<T>(), &why))
 }
 
 /// Decodes a value at the start of `bytes`, and returns the remaining bytes. Uses at most `stack_max` bytes of stack.
@@ -61,8 +80,60 @@ fn read_deep<'a, T: Deserialize<'a>>(stack_max: usize, bytes: &'a [u8]) -> Optio
     decoded
 }
 
-fn check_end<T>(bytes: &[u8], (value, rest): (T, &[u8])) -> Result<T, DecodeError> {
-    if rest.is_empty() { Ok(value) } else { Err(trailing(type_name::<T>(), bytes.len(), rest.len())) }
+/// Decodes a value that fills `bytes`. Uses at most `stack_max` bytes of stack.
+pub(super) fn decode_whole<T: DeserializeOwned>(
+    bytes: &[u8],
+    stack_max: usize,
+    rule: UnknownRule,
+) -> Result<T, DecodeError> {
+    if !may_have_tail(bytes) {
+        match decoder::read(bytes, Floor::near()) {
+            Ok((value, [])) => return Ok(value),
+            Ok((_, rest)) => return Err(trailing(type_name::<T>(), bytes.len(), rest.len())),
+            Err(why) if !why.is_too_deep() => return Err(decode_error(type_name::<T>(), bytes.len(), &why)),
+            Err(_) => {}
+        }
+    }
+    decode_unusual(bytes, stack_max, rule)
+}
+
+/// Decodes a value that is nested deeply, or may have added fields.
+#[cold]
+fn decode_unusual<T: DeserializeOwned>(bytes: &[u8], stack_max: usize, rule: UnknownRule) -> Result<T, DecodeError> {
+    let mut decoded = None;
+    read_unusual(type_name::<T>(), bytes, stack_max, rule, &mut |decoder| {
+        decoded = Some(T::deserialize(decoder)?);
+        Ok(())
+    })?;
+    match decoded {
+        Some(value) => Ok(value),
+        None => unreachable!("a successful read has a value"),
+    }
+}
+
+/// The part of [`decode_unusual`] that is the same for all types.
+fn read_unusual<'a>(
+    of: &'static str,
+    bytes: &'a [u8],
+    stack_max: usize,
+    rule: UnknownRule,
+    read: ReadValue<'_, 'a>,
+) -> Result<(), DecodeError> {
+    // A value without a tail has already proved to be too deep for this stack.
+    let mut reading =
+        if may_have_tail(bytes) { decoder::read_whole(bytes, Floor::near(), read) } else { Err(ReadError::too_deep()) };
+    if reading.as_ref().is_err_and(ReadError::is_too_deep) {
+        stack::run_codec(stack_max, &mut |floor| reading = decoder::read_whole(bytes, floor, read));
+    }
+
+    let reading = reading.map_err(|why| decode_error(of, bytes.len(), &why))?;
+    if reading.remaining > 0 {
+        return Err(trailing(of, bytes.len(), reading.remaining));
+    }
+    match rule.rejected(&reading.unknown) {
+        Some(field) => Err(DecodeError::UnknownField { of, field: field.to_owned() }),
+        None => Ok(()),
+    }
 }
 
 /// The error is boxed to keep the result of every call small.

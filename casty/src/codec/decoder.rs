@@ -9,6 +9,9 @@ use std::fmt::{self, Display};
 use serde::de::value::U32Deserializer;
 use serde::de::{self, Deserialize, DeserializeSeed, IntoDeserializer, Visitor};
 
+use super::added::Mark;
+use super::added::reader::{TailReader, UnknownRecord};
+use super::added::tail;
 use super::stack::Floor;
 
 /// The most items without any bytes that the lists and maps of one value may have. Such items cost time, and some cost
@@ -17,8 +20,57 @@ const EMPTY_ITEMS_MAX: usize = 64 << 20;
 
 /// Decodes a value at the start of `bytes`, and returns the remaining bytes. Uses the stack down to `floor`.
 pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8], floor: Floor) -> Result<(T, &'de [u8]), ReadError> {
-    let mut decoder = Decoder { rest: bytes, floor, items: bytes.len(), empty_items: EMPTY_ITEMS_MAX };
+    let mut decoder = Decoder::new(bytes, floor);
     T::deserialize(&mut decoder).map(|value| (value, decoder.rest))
+}
+
+/// Decodes one value, and keeps it. Only this is compiled for each type.
+pub(super) type ReadValue<'f, 'de> = &'f mut dyn FnMut(&mut Decoder<'de>) -> Result<()>;
+
+/// What a type has made of the bytes of a value.
+#[derive(Debug)]
+pub(super) struct Reading<'de> {
+    /// The number of bytes that belong neither to the body nor to a tail.
+    pub(super) remaining: usize,
+    pub(super) has_tail: bool,
+    /// The number of structs in the body.
+    pub(super) structs: u64,
+    /// The added fields that the type lacks.
+    pub(super) unknown: Vec<UnknownRecord<'de>>,
+}
+
+/// Decodes a value with its [added fields](super::added). The last call of `read` has the value.
+pub(super) fn read_whole<'de>(bytes: &'de [u8], floor: Floor, read: ReadValue<'_, 'de>) -> Result<Reading<'de>> {
+    let without_tail = |decoder: &Decoder<'de>| Reading {
+        remaining: decoder.rest.len(),
+        has_tail: false,
+        structs: decoder.structs,
+        unknown: Vec::new(),
+    };
+
+    let mut with_tail = Ok(());
+    if let Some((body, records)) = tail::split(bytes) {
+        // The decoder gets all bytes, because the body may only look as if it ended with a tail.
+        let mut decoder = Decoder { tail: Some(Box::new(TailReader::new(records))), ..Decoder::new(bytes, floor) };
+        with_tail = read(&mut decoder);
+
+        let mut reader = decoder.tail.take().unwrap_or_default();
+        if with_tail.is_ok() && body.len() + decoder.rest.len() == bytes.len() {
+            reader.leave();
+            return Ok(Reading { remaining: 0, has_tail: true, structs: decoder.structs, unknown: reader.unknown });
+        }
+        if !reader.has_matched {
+            return with_tail.map(|()| without_tail(&decoder));
+        }
+    }
+
+    let mut decoder = Decoder::new(bytes, floor);
+    read(&mut decoder)?;
+    if !decoder.rest.is_empty() {
+        // So it was a tail after all, and an added field has failed.
+        with_tail?;
+    }
+    Ok(without_tail(&decoder))
 }
 
 /// Why bytes cannot be decoded. It is boxed to keep the result of every call small.
@@ -76,7 +128,7 @@ impl de::Error for ReadError {
 
 type Result<T, E = ReadError> = std::result::Result<T, E>;
 
-struct Decoder<'de> {
+pub(super) struct Decoder<'de> {
     rest: &'de [u8],
     floor: Floor,
     /// The number of items for which lists and maps may still reserve memory. It starts as the number of bytes, so all
@@ -85,9 +137,57 @@ struct Decoder<'de> {
     /// The number of items that lists and maps may still have after `items` is used up. A value needs them
     /// only if some of its items have no bytes.
     empty_items: usize,
+    /// The number of structs that have ended. A struct's added fields come last, so while they are read, this is its number.
+    structs: u64,
+    tail: Option<Box<TailReader<'de>>>,
+}
+
+/// The place in a body at which the decoder continues after an added field.
+struct BodyPosition<'de> {
+    rest: &'de [u8],
+    structs: u64,
 }
 
 impl<'de> Decoder<'de> {
+    #[inline(always)]
+    fn new(bytes: &'de [u8], floor: Floor) -> Self {
+        Self { rest: bytes, floor, items: bytes.len(), empty_items: EMPTY_ITEMS_MAX, structs: 0, tail: None }
+    }
+
+    /// Accepts all bytes, for a type whose reader is not known.
+    pub(super) fn skip_rest(&mut self) {
+        self.rest = &[];
+    }
+
+    /// Continues in the value of an added field. Returns `None` if the field has its default.
+    fn enter_added(&mut self, mark: &'static str) -> Result<Option<BodyPosition<'de>>> {
+        let Some(tail) = &mut self.tail else { return Ok(None) };
+        let Some(record) = Mark::parse(mark).and_then(|mark| tail.enter((self.structs, mark.position))) else {
+            return Ok(None);
+        };
+        if !record.records.are_valid() {
+            return Err(ReadError::malformed("the added fields inside an added field are damaged"));
+        }
+
+        self.descend()?;
+        let outer = BodyPosition { rest: self.rest, structs: self.structs };
+        self.rest = record.body;
+        self.structs = 0;
+        Ok(Some(outer))
+    }
+
+    fn leave_added(&mut self, outer: BodyPosition<'de>) -> Result<()> {
+        if !self.rest.is_empty() {
+            return Err(ReadError::malformed("an added field has more bytes than its type reads"));
+        }
+        if let Some(tail) = &mut self.tail {
+            tail.leave();
+        }
+        self.rest = outer.rest;
+        self.structs = outer.structs;
+        Ok(())
+    }
+
     #[inline(always)]
     fn take(&mut self, length: usize) -> Result<&'de [u8]> {
         let Some((taken, rest)) = self.rest.split_at_checked(length) else {
@@ -316,11 +416,19 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value> {
+        self.structs += 1;
         visitor.visit_unit()
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &'static str, visitor: V) -> Result<V::Value> {
-        visitor.visit_newtype_struct(self)
+    #[inline(always)]
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value> {
+        if !Mark::is_mark(name) {
+            return visitor.visit_newtype_struct(self);
+        }
+
+        let Some(outer) = self.enter_added(name)? else { return visitor.visit_unit() };
+        let value = visitor.visit_newtype_struct(&mut *self)?;
+        self.leave_added(outer).map(|()| value)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -348,7 +456,9 @@ impl<'de> de::Deserializer<'de> for &mut Decoder<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        self.deserialize_tuple(fields.len(), visitor)
+        let value = self.deserialize_tuple(fields.len(), visitor);
+        self.structs += 1;
+        value
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -400,6 +510,7 @@ impl<'de> de::VariantAccess<'de> for &mut Decoder<'de> {
     type Error = ReadError;
 
     fn unit_variant(self) -> Result<()> {
+        self.structs += 1;
         Ok(())
     }
 
@@ -415,6 +526,6 @@ impl<'de> de::VariantAccess<'de> for &mut Decoder<'de> {
 
     #[inline(always)]
     fn struct_variant<V: Visitor<'de>>(self, fields: &'static [&'static str], visitor: V) -> Result<V::Value> {
-        de::Deserializer::deserialize_tuple(self, fields.len(), visitor)
+        de::Deserializer::deserialize_struct(self, "", fields, visitor)
     }
 }

@@ -1,7 +1,8 @@
 //! Encodes events. They follow each other, and each is preceded by its length.
 
 use super::fields::Raw;
-use super::{DecodeError, EncodeError, decode_prefix, encode_into};
+use super::own::encode_into;
+use super::{DecodeError, EncodeError, decode_prefix};
 
 /// Appends an encoded event to `events`.
 pub(crate) fn add_encoded(event: &[u8], events: &mut Vec<u8>) -> Result<(), EncodeError> {

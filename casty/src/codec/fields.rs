@@ -10,7 +10,8 @@ use serde::{Serialize, Serializer};
 
 use super::edits::Edits;
 use super::events::count_events;
-use super::{DecodeError, EncodeError, decode_prefix, encode_into};
+use super::own::encode_into;
+use super::{DecodeError, EncodeError, decode_prefix};
 
 /// Encoded fields by name.
 pub(crate) type Fields<'a> = BTreeMap<&'a str, &'a [u8]>;

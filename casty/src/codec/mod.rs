@@ -3,6 +3,7 @@
 //!
 //! This module is public for programs that read data stored by casty.
 
+pub(crate) mod added;
 #[cfg(feature = "cluster")]
 mod at_once;
 mod bincode;
@@ -13,6 +14,7 @@ pub(crate) mod diff;
 pub(crate) mod edits;
 pub(crate) mod events;
 pub(crate) mod fields;
+pub(crate) mod own;
 pub(crate) mod plain;
 pub(crate) mod sandbox;
 mod schema;
@@ -23,9 +25,12 @@ mod tag;
 mod tests;
 mod write_error;
 
-use crate::base::line;
+use crate::base::{label, line};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
+use self::added::reader::UnknownRule;
+pub(crate) use self::added::tail::{bodies_of, may_have_tail};
+pub(crate) use self::added::{ProtectedField, UnknownFields};
 #[cfg(feature = "cluster")]
 pub(crate) use self::at_once::at_once;
 #[cfg(feature = "cluster")]
@@ -34,7 +39,7 @@ pub use self::bincode::Bincode;
 pub(crate) use self::checked::{Doubt, Format, Use, encode_checked, encode_value};
 #[cfg(feature = "export")]
 pub(crate) use self::schema::Outline;
-pub(crate) use self::schema::{Fit, NewVariants, Schema};
+pub(crate) use self::schema::{Fit, NewField, NewVariants, Schema};
 pub use shape::Shape;
 pub use tag::{tag, tag_of_version};
 
@@ -52,16 +57,16 @@ pub trait Codec {
     /// Appends `value` to `out`. On an error, `out` may hold a part of it.
     fn encode_into<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    /// Decodes a value that fills `bytes` to the last byte.
+    /// Decodes a value that fills `bytes` to the last byte. It fails for an `#[added]` field that `T` lacks, unless the field has `may_drop`.
     fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError>;
 
-    /// Decodes a stored value. Unlike [`decode`](Self::decode), this has no limit on nesting.
+    /// Decodes a stored value. Unlike [`decode`](Self::decode), this has no limit on nesting, and skips the added fields that `T` lacks.
     fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
         Self::decode(bytes)
     }
 
     /// Decodes a value at the start of `bytes`, and returns the number of bytes that it takes. The value may borrow
-    /// from `bytes`.
+    /// from `bytes`. Its `#[added]` fields get their defaults, because they are at the end of the bytes.
     fn decode_prefix<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, usize), DecodeError>;
 }
 
@@ -83,10 +88,10 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodeError> 
 /// Most rows and guards fit into a buffer of this size. Growing to it from nothing takes longer than the encoding.
 pub(crate) const TRANSIENT_BYTES: usize = 256;
 
-/// Works like [`encode`], for bytes that are dropped soon, so that spare capacity does no harm.
+/// Works like [`own::encode`], for bytes that are dropped soon, so that spare capacity does no harm.
 pub(crate) fn encode_transient<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodeError> {
     let mut out = Vec::with_capacity(TRANSIENT_BYTES);
-    Wire::encode_into(value, &mut out)?;
+    own::encode_into(value, &mut out)?;
     Ok(out)
 }
 
@@ -103,6 +108,16 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
 /// Decodes a stored value with [`Wire`], without a limit on nesting.
 pub(crate) fn decode_stored<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     Wire::decode_stored(bytes)
+}
+
+/// Decodes a stored value that is converted to another type. No added field may get lost, so all must be known.
+pub(crate) fn decode_to_convert<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    bincode::decode_whole(bytes, usize::MAX, UnknownRule::Reject)
+}
+
+/// Decodes a reply. It is a copy, so it may lack added fields.
+pub(crate) fn decode_reply<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    bincode::decode_whole(bytes, stack::DECODE_BYTES_MAX, UnknownRule::Ignore)
 }
 
 /// Decodes a value at the start of `bytes` with [`Wire`], and returns the number of bytes that it takes.
@@ -181,6 +196,17 @@ pub enum DecodeError {
         actor: &'static str,
         /// The tag of the message.
         tag: u32,
+    },
+    /// The value has an `#[added]` field that this program lacks, and must not drop.
+    #[error(
+        "cannot decode a `{of}`: it has the added field `{field}`, which this program lacks; deploy the program with that field",
+        field = label(.field)
+    )]
+    UnknownField {
+        /// The requested Rust type.
+        of: &'static str,
+        /// The name of the field.
+        field: String,
     },
     /// The value is nested so deeply that handling it would overflow the stack.
     #[error("cannot decode a `{of}`: it is nested too deeply; send it in parts, or as text")]

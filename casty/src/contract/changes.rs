@@ -79,7 +79,8 @@ impl ActorContract {
                     add(format!("`{name}` of version {version} or its reply has other optional fields"), false);
                 }
                 Some(now) if before.fits(now, Fit::Grows, have_schemas) => {
-                    add(format!("`{name}` of version {version} or its reply has new variants"), false);
+                    let gained = if before.gains_variants(now) { "new variants" } else { "added fields" };
+                    add(format!("`{name}` of version {version} or its reply has {gained}"), false);
                 }
                 Some(now) => {
                     let what = format!(

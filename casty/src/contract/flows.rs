@@ -1,8 +1,9 @@
 //! The steps of a flow in a contract: their changes, and whether a run that waits in one of them can continue.
 
+use super::added::names_of;
 use super::{Contract, MessageContract};
 use crate::base::line;
-use crate::codec::Fit;
+use crate::codec::{Fit, NewField};
 use crate::ledger::{FlowOf, listed_step};
 
 const NEW_VERSION: &str = "give the new function another version, and keep this one until it has no runs";
@@ -27,6 +28,11 @@ pub(super) enum StepChange {
     Removed(String),
     /// Such a step no longer follows an `added`.
     Unguarded(String),
+    /// The value of this step has gained fields that an earlier program must not drop.
+    AddedFields {
+        step: String,
+        fields: String,
+    },
     Harmless,
 }
 
@@ -80,6 +86,7 @@ impl StepChange {
             Self::Unguarded(step) => {
                 format!("makes the step {step} without `added`; runs that have passed its place without it are stuck")
             }
+            Self::AddedFields { step, fields } => format!("stores {fields} in the step {step}"),
             Self::Harmless => "has other undos, or other names or variants in the types of its steps".to_owned(),
         };
         (text, false)
@@ -136,6 +143,13 @@ fn changes_of_steps(before: &[Step<'_>], now: &[Step<'_>], later: &Contract) -> 
                         "has another type in step {number}, {step}: it was `{stored}` and is `{read}`: {NEW_VERSION}"
                     );
                     changes.push(StepChange::Breaks(what));
+                }
+                if let (Some(stored), Some(read)) = (&was.of.value, &is.of.value) {
+                    let mut gained = NewField::between(stored, read);
+                    gained.retain(|field| !field.may_drop);
+                    changes.extend(
+                        names_of(&gained).map(|fields| StepChange::AddedFields { step: named(Some(is)), fields }),
+                    );
                 }
                 if was.is_added && !is.is_added {
                     changes.push(StepChange::Unguarded(named(Some(is))));

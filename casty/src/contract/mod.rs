@@ -17,6 +17,7 @@
 //!
 //! The contract contains the actors that the linker put into the program. The actors of an unused crate are missing.
 
+mod added;
 mod changes;
 mod error;
 mod flows;

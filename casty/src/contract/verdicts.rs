@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::added::{stored_fields, verdict_on_stored_fields};
 use super::changes::is_undo;
 use super::flows::StepChange;
 use super::{ActorContract, Contract};
@@ -20,8 +21,8 @@ pub enum Reversibility {
     OneWay,
     /// The change is reversible if it is split into two deploys.
     TwoDeploys,
-    /// An enum has a new variant. The deploy is reversible until a stored value uses that variant. After a later rollback, only the entities
-    /// with such a value wait for the later program, and they lose nothing.
+    /// An enum has a new variant, or a struct has an added field that the earlier program can't always keep. The deploy is reversible until a
+    /// stored value uses it. After a later rollback, only the work that needs such a value waits for the later program, and nothing is lost.
     UntilUsed,
 }
 
@@ -119,7 +120,7 @@ impl ActorContract {
     fn verdicts_to(&self, later: &Self, program: &Contract, have_schemas: [bool; 2]) -> Vec<(Reversibility, String)> {
         let mut verdicts = Vec::new();
         match (&self.state, &later.state) {
-            (Some(before), Some(now)) => verdicts.extend(verdict_on_state(before, now, have_schemas == [true, true])),
+            (Some(before), Some(now)) => verdicts.extend(verdicts_on_state(before, now, have_schemas == [true, true])),
             (None, Some(_)) => {
                 let reason = format!(
                     "it now has state. If it has run as a singleton, start that under another name. {ENTITIES_WAIT}"
@@ -140,6 +141,9 @@ impl ActorContract {
                     format!("it now handles `{name}` of version {version}. After a rollback, stored messages of this kind wait."),
                 )),
                 Some(before) if before.fits(now, Fit::Same, have_schemas) => None,
+                Some(before) if before.fits(now, Fit::Grows, have_schemas) && !before.gains_variants(now) => {
+                    before.verdict_on_fields(now, name)
+                }
                 Some(before) if before.fits(now, Fit::Grows, have_schemas) => Some((
                     Reversibility::TwoDeploys,
                     format!("`{name}` or its reply has a new variant, which the earlier program cannot read. Send it only while all programs have it."),
@@ -188,31 +192,38 @@ fn verdict_on_step(flow: &str, change: &StepChange) -> Option<(Reversibility, St
                 "`{flow}` makes the step {step} without `added`. `casty runs --against` shows the runs that still need the guard."
             ),
         ),
+        StepChange::AddedFields { step, fields } => (
+            Reversibility::UntilUsed,
+            format!(
+                "`{flow}` stores {fields} in the step {step}. After a rollback, the runs in which that is set wait."
+            ),
+        ),
         StepChange::Breaks(_) | StepChange::Harmless => return None,
     })
 }
 
-/// Returns the verdict on a new version of a state, if a node would start with it.
-fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Option<(Reversibility, String)> {
+/// Returns the verdicts on a new version of a state, if a node would start with it.
+fn verdicts_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Vec<(Reversibility, String)> {
     let (before, now) = (earlier.shape.version, later.shape.version);
     let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
     if is_undo(earlier, later) {
         if let Some(variants) = new_variants(later, earlier) {
             let reason = format!("version {now} returns. The entities that use {variants} wait for version {before}.");
-            return Some((Reversibility::UntilUsed, reason));
+            return vec![(Reversibility::UntilUsed, reason)];
         }
-        return Some((
+        return vec![(
             Reversibility::Reversible,
             format!("version {now} returns, and keeps the values of version {before}."),
-        ));
+        )];
     }
     if before == now && earlier.shape == later.shape {
         let is_lower = |back_to: &u32| earlier.back_to.is_none_or(|earlier| *back_to < earlier);
         let reason = |back_to| format!("version {now} now allows a return to version {back_to}.");
-        return later.back_to.filter(is_lower).map(|back_to| (Reversibility::Reversible, reason(back_to)));
+        let verdict = later.back_to.filter(is_lower).map(|back_to| (Reversibility::Reversible, reason(back_to)));
+        return verdict.into_iter().collect();
     }
     if before >= now || later.stands(std::slice::from_ref(&earlier.shape), &schemas).is_err() {
-        return None;
+        return Vec::new();
     }
     let added = later.shape.fields.keys().filter(|field| !earlier.shape.fields.contains_key(*field));
     let mut added: Vec<_> = added.map(|field| format!("`{}`", split_name(field).0)).collect();
@@ -221,8 +232,10 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
     let variants = new_variants(earlier, later);
     let has_new_fields = !added.is_empty();
     added.extend(variants.clone());
-    let names = if added.is_empty() { "no field".to_owned() } else { list(&added, "and") };
+    let names = |added: &[String]| if added.is_empty() { "no field".to_owned() } else { list(added, "and") };
     if later.back_to.is_some_and(|back_to| back_to <= before) {
+        let names = names(&added);
+        let mut verdicts: Vec<_> = verdict_on_stored_fields(earlier, later).into_iter().collect();
         if variants.is_some() {
             let mut reason = format!(
                 "version {now} adds {names}. It can be undone until a stored value uses a new variant. Afterwards, only the entities with such a value wait for version {now}."
@@ -230,12 +243,16 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
             if has_new_fields {
                 reason += &format!(" Version {before} keeps the new fields, and does not update them.");
             }
-            return Some((Reversibility::UntilUsed, reason));
+            verdicts.push((Reversibility::UntilUsed, reason));
+        } else if has_new_fields || verdicts.is_empty() {
+            let reason =
+                format!("version {now} adds {names}. Version {before} keeps the new values, and does not update them.");
+            verdicts.push((Reversibility::Reversible, reason));
         }
-        let reason =
-            format!("version {now} adds {names}. Version {before} keeps the new values, and does not update them.");
-        return Some((Reversibility::Reversible, reason));
+        return verdicts;
     }
+    added.extend(stored_fields(earlier, later));
+    let names = names(&added);
     let reason = match obstacle(earlier, later, &schemas) {
         Some(edit) => format!("version {now} {edit}. A return needs a backup."),
         None if variants.is_some() && !has_new_fields => {
@@ -247,7 +264,7 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
             format!("version {now} only adds {names}. Write `back_to = {before}` if version {before} may ignore that.")
         }
     };
-    Some((Reversibility::OneWay, reason))
+    vec![(Reversibility::OneWay, reason)]
 }
 
 /// Returns the variants that the stored values have gained, as a part of a sentence.

@@ -6,18 +6,12 @@ use super::EntityTypeError;
 use crate::actor::registration::Registration;
 use crate::base::{label, line};
 use crate::cell::EntityType;
-use crate::codec::{Format, Use};
+use crate::codec::{Format, Shape, Use};
 use crate::ledger::{FlowOf, reminder_name};
 
 /// Logs the warnings for an entity type. They do not prevent its start, because a program may never store or send such a value.
 pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
-    let layout = actor.entity.and_then(EntityType::layout);
-    let fields =
-        layout.iter().flat_map(|layout| layout.fields).map(|field| (field.name, Use::Field(field.name), field.shape));
-    let events = layout.and_then(|layout| layout.events).map(|events| ("events", Use::Event, events.shape));
-    let messages =
-        actor.messages.iter().flat_map(|it| [(it.name, Use::Message, it.shape), (it.name, Use::Reply, it.reply)]);
-    for (name, used, shape) in fields.chain(events).chain(messages) {
+    for (name, used, shape) in types_of(actor) {
         let format = Format::of(shape);
         let unknown = format.shape().schema().unknown_parts().join(", ");
         if let Some(why) = format.flaw(used) {
@@ -43,6 +37,26 @@ pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
         warn_of_values(entity_type, flow);
     }
     warn_of_shared_names(entity_type, flows_of(actor));
+}
+
+/// Iterates over the persistent fields, the events, the messages and the replies of an actor.
+fn types_of(actor: &Registration) -> impl Iterator<Item = (&'static str, Use, fn() -> Shape)> {
+    let layout = actor.entity.and_then(EntityType::layout);
+    let fields = layout
+        .into_iter()
+        .flat_map(|layout| layout.fields)
+        .map(|field| (field.name, Use::Field(field.name), field.shape));
+    let events = layout.and_then(|layout| layout.events).map(|events| ("events", Use::Event, events.shape));
+    let messages =
+        actor.messages.iter().flat_map(|it| [(it.name, Use::Message, it.shape), (it.name, Use::Reply, it.reply)]);
+    fields.chain(events).chain(messages)
+}
+
+/// Returns the first field with `#[added]` that an actor stores or exchanges.
+pub(crate) fn added_field_of(actor: &Registration) -> Option<String> {
+    let of_steps = flows_of(actor).iter().flat_map(|flow| flow.formats()).map(|(_, format)| format);
+    let mut formats = types_of(actor).map(|(.., shape)| Format::of(shape)).chain(of_steps);
+    formats.find_map(|format| format.shape().schema().added_field())
 }
 
 fn flows_of(actor: &Registration) -> &'static [FlowOf] {

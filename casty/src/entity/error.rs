@@ -129,6 +129,16 @@ pub enum EntityTypeError {
         /// The cause, and what to do.
         why: String,
     },
+    /// The type stores or exchanges a field with `#[added]`, which nodes of an earlier release of casty cannot read.
+    #[error("cannot start the entity type `{name}` with the added field {field}: {why}", name = label(.name), field = line(.field))]
+    AddedField {
+        /// The name of the entity type.
+        name: String,
+        /// The first such field, with its struct.
+        field: String,
+        /// The cause, and what to do.
+        why: String,
+    },
 }
 
 debug_as_display!(EntityTypeError);

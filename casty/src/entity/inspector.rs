@@ -17,7 +17,7 @@ use super::table::{
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::actor::AskFailure;
 use crate::base::{EntityId, GroupId, Level, Span, join_all, label};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::ledger::{PUT, Put, RunKey, Steer, Story};
 use crate::storage::EntityKey;
 

@@ -54,7 +54,7 @@ pub use api::stuck::{Stuck, StuckKind};
 pub use api::subscribe::Subscription;
 pub(crate) use builds::{Build, LeftOut, quoted};
 pub(crate) use crowding::Crowding;
-pub(crate) use doubts::{check_flows, warn_of_types};
+pub(crate) use doubts::{added_field_of, check_flows, warn_of_types};
 pub(crate) use entities::{KnownTypes, RouterRoutes};
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;

@@ -22,7 +22,7 @@ pub(crate) struct Outline {
 pub(crate) struct ActorOutline {
     /// The version of its state.
     pub(crate) version: u32,
-    /// The tags of the messages that it handles.
+    /// The tags of the messages that it handles, and those that stand for their added fields.
     pub(crate) messages: BTreeSet<u32>,
 }
 

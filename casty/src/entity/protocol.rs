@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::table::Recorded;
 use crate::actor::Access;
 use crate::base::{CallContext, Caller, EntityId, GroupId, Lineage, NodeKey, SessionId, SmallBytes, TraceContext};
-use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{DecodeError, at_once, decode_prefix};
 use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 

@@ -13,7 +13,8 @@ use crate::actor::registration::Outbound;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure, ByteTarget};
 use crate::base::deadline;
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 
 type Answer = Result<Vec<u8>, AskFailure>;
 

@@ -10,7 +10,7 @@ use super::{
     Called, Cancel, CancelCause, Consumed, Replay, RunKey, Steer, StepAddress, StoredMessage, StoredPost, Trigger,
 };
 use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard, Skipped};
-use crate::codec::{DecodeError, decode, tag};
+use crate::codec::{DecodeError, bodies_of, decode, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
 pub(crate) const REMINDER: u32 = tag("casty.reminder");
@@ -85,7 +85,7 @@ impl Amendment {
 
     /// Returns a hash that is the same for each order of a hash table, and differs from each [`hash`](Self::hash).
     pub(crate) fn unordered_hash(bytes: &[u8]) -> u128 {
-        let mut sorted = bytes.to_vec();
+        let mut sorted = bodies_of(bytes).into_owned();
         sorted.sort_unstable();
         !Self::hash(&sorted)
     }

@@ -140,7 +140,10 @@ impl StoredMessage {
         if format.reads_message(&self.schema) {
             // The body of a flow's call begins with its caller, which the schema does not describe.
             let (_, body) = self.caller().map_err(Refusal::other)?;
-            return if format.lacks_variant_in(&self.schema, &body) { Err(Refusal::NewVariant) } else { Ok(tag) };
+            if format.lacks_variant_in(&self.schema, &body) {
+                return Err(Refusal::NewVariant);
+            }
+            return if format.lacks_field_in(&body) { Err(Refusal::AddedField) } else { Ok(tag) };
         }
         Err(Refusal::MessageChanged(Box::new(ChangedMessage {
             message: label(&self.wire_name()).to_string(),

@@ -5,7 +5,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{PostRange, RunRow, StoredReminder};
-use crate::codec::{DecodeError, TRANSIENT_BYTES, decode, decode_prefix, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{DecodeError, TRANSIENT_BYTES, decode, decode_prefix};
 
 /// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

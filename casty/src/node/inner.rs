@@ -254,7 +254,7 @@ impl Inner {
         let mut announcement = self.announcement();
         announcement.leading.extend(self.core.meta_leading());
         self.core.router().learn(&announcement.leading);
-        let encoded = crate::codec::encode(&announcement).unwrap_or_default();
+        let encoded = crate::codec::own::encode(&announcement).unwrap_or_default();
         let mut write = |out: &mut Vec<u8>| out.extend_from_slice(&encoded);
         match to {
             Some(peer) => {

@@ -84,7 +84,7 @@ impl NodeLinks {
 
     /// Sends a control frame. Returns whether it was queued.
     pub(crate) fn control(&self, to: NodeKey, control: &ControlMessage) -> bool {
-        let encoded = crate::codec::encode(control).unwrap_or_default();
+        let encoded = crate::codec::own::encode(control).unwrap_or_default();
         self.send(to, Lane::Control, Kind::NODE, &mut |out| out.extend_from_slice(&encoded))
     }
 

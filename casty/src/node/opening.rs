@@ -139,7 +139,7 @@ async fn ask_members(listening: &mut Listening, member: FolderMember, request: R
         Some(reason) => RepairAnswer::Refused { reason: reason.clone() },
         None => RepairAnswer::refused(&RepairObstacle::NoAnswer),
     };
-    let question = crate::codec::encode(&RepairMessage::Request(request.clone())).unwrap_or_default();
+    let question = crate::codec::own::encode(&RepairMessage::Request(request.clone())).unwrap_or_default();
     let (answers, mut received) = mpsc::channel::<Bytes>(1);
 
     let receive = async {

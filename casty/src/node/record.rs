@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::bootstrap::Charter;
-use crate::codec::{decode, decode_prefix, encode};
+use crate::codec::own::encode;
+use crate::codec::{decode, decode_prefix};
 use crate::storage::{Stores, durably};
 
 /// How many numbers each run of an incarnation can use for its asks, streams, proposals and actors. At a million a second, they

@@ -3,7 +3,8 @@
 use super::Node;
 use crate::actor::ActorRef;
 use crate::actor::remote::Addressed;
-use crate::codec::{DecodeError, EncodeError, decode, encode};
+use crate::codec::own::encode;
+use crate::codec::{DecodeError, EncodeError, decode};
 
 impl Node {
     /// Encodes the address of an actor as bytes, for other nodes of the cluster. [`import`](Self::import) turns the bytes into

@@ -7,7 +7,8 @@ use super::Node;
 use crate::actor::remote::{Addressed, SpawnArgs};
 use crate::actor::{ActorRef, AskFailure};
 use crate::base::{NodeId, label, line};
-use crate::codec::{DecodeError, EncodeError, decode, encode, encode_value};
+use crate::codec::own::encode;
+use crate::codec::{DecodeError, EncodeError, decode, encode_value};
 use crate::remote::{Refusal, spawn_on};
 
 impl Node {

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::remote::Address;
 use crate::actor::{ActorId, AskFailure, Failure, StopReason, StreamError};
-use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{DecodeError, decode, decode_prefix};
 use crate::ledger::Refusal;
 
 /// A message for an actor. Its encoded body is the rest of the frame.

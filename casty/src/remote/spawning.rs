@@ -16,7 +16,8 @@ use crate::actor::remote::{Address, NotSpawnedHere};
 use crate::actor::reply::ReplySlot;
 use crate::actor::{ActorSystem, AskFailure};
 use crate::base::{NodeKey, label, line};
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 
 /// Why another node did not spawn an actor, as that node reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

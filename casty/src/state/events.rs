@@ -6,8 +6,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::StateError;
-use crate::codec::decode_stored;
 use crate::codec::events::events_in;
+use crate::codec::{decode_stored, decode_to_convert};
 use crate::state::Persistent;
 
 /// An event-sourced actor: its handlers [emit](crate::Ctx::emit) events, and `apply` changes the state for each event.
@@ -84,9 +84,14 @@ pub trait Emits {
 }
 
 /// Decodes an event that version `stored` of the layout recorded. Generated code calls this function.
-pub fn read_event<A, O: DeserializeOwned, E>(stored: u32, bytes: &[u8], upcast: fn(O) -> E) -> Result<E, StateError> {
+pub fn read_event<A, E: DeserializeOwned>(stored: u32, bytes: &[u8]) -> Result<E, StateError> {
+    decode_stored(bytes).map_err(|source| StateError::Event { of: type_name::<A>(), stored, source })
+}
+
+/// Works like [`read_event`] for a version whose events have another type.
+pub fn upcast_event<A, O: DeserializeOwned, E>(stored: u32, bytes: &[u8], upcast: fn(O) -> E) -> Result<E, StateError> {
     let unreadable = |source| StateError::Event { of: type_name::<A>(), stored, source };
-    decode_stored(bytes).map(upcast).map_err(unreadable)
+    decode_to_convert(bytes).map(upcast).map_err(unreadable)
 }
 
 /// Applies the events of several records. `stored` is the version of the layout that recorded them.

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use super::value::{VALUE_DEPTH_MAX, VALUE_PARTS_MAX, Value};
 use crate::codec::described::SelfDescribing;
-use crate::codec::{Shape, decode_stored};
+use crate::codec::{Shape, decode_to_convert};
 
 /// A double has every integer up to this one.
 pub(crate) const EXACT_IN_DOUBLE: u64 = 1 << 53;
@@ -126,9 +126,9 @@ pub(crate) fn read_from<T: DeserializeOwned>(
         value = Some(match input {
             Input::Json(json) => decode_json(json)?,
             Input::Stored(bytes) if is_self_describing => {
-                decode_stored(bytes).map(|SelfDescribing(value)| value).map_err(JsonError::new)?
+                decode_to_convert(bytes).map(|SelfDescribing(value)| value).map_err(JsonError::new)?
             }
-            Input::Stored(bytes) => decode_stored(bytes).map_err(JsonError::new)?,
+            Input::Stored(bytes) => decode_to_convert(bytes).map_err(JsonError::new)?,
         });
         Ok(())
     };

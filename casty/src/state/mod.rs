@@ -74,7 +74,7 @@ pub(crate) use self::{
 // Generated code and the modules above use these.
 #[doc(hidden)]
 pub use self::{
-    events::{Emits, read_event},
+    events::{Emits, read_event, upcast_event},
     layout::{EventsOf, Migration},
     saver::Saver,
     shape::StateShape,

@@ -6,6 +6,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 
 use super::Variants;
+use crate::codec::ProtectedField;
 
 /// The entries of one entity that a program with an older version may be unable to read.
 #[derive(Clone, Debug)]
@@ -26,14 +27,28 @@ pub(crate) struct NewEntriesOfMap {
     since: u32,
 }
 
-/// An entry that the program cannot read. A handler that reads it unwinds with this value.
+/// An entry that only a newer program can read or change. A handler that tries it unwinds with this value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "cannot read an entry of the map `{map}`: it uses a variant that version {version} has added, and this program is older; deploy version {version}"
-)]
-pub(crate) struct NewerEntry {
-    map: Box<str>,
-    pub(crate) version: u32,
+pub(crate) enum NewerEntry {
+    #[error(
+        "cannot read an entry of the map `{map}`: it uses a variant that version {version} has added, and this program is older; deploy version {version}"
+    )]
+    Variant { map: Box<str>, version: u32 },
+    #[error("cannot change an entry of a map: {field}")]
+    Field { field: ProtectedField, version: u32 },
+}
+
+impl NewerEntry {
+    /// Returns the version that a program needs for the entry.
+    pub(crate) fn version(&self) -> u32 {
+        let (Self::Variant { version, .. } | Self::Field { version, .. }) = self;
+        *version
+    }
+
+    pub(super) fn end_handler(self) -> ! {
+        // This is no fault of the program, so the panic hook is skipped.
+        resume_unwind(Box::new(self))
+    }
 }
 
 impl NewEntries {
@@ -49,15 +64,16 @@ impl NewEntriesOfMap {
     pub(crate) fn find(&self, key: Option<&[u8]>, entry: &[u8]) -> Option<NewerEntry> {
         let NewEntries { variants, stored, program } = &self.all;
         let needed = variants.needed_by_entry(*stored, (&self.name, self.since), key, entry);
-        needed.filter(|version| version > program).map(|version| NewerEntry { map: self.name.as_str().into(), version })
+        needed
+            .filter(|version| version > program)
+            .map(|version| NewerEntry::Variant { map: self.name.as_str().into(), version })
     }
 
     /// Ends the code that is about to decode such an entry.
     #[cold]
     pub(super) fn check(&self, key: Option<&[u8]>, entry: &[u8]) {
         if let Some(entry) = self.find(key, entry) {
-            // This is no fault of the program, so the panic hook is skipped.
-            resume_unwind(Box::new(entry));
+            entry.end_handler();
         }
     }
 }

@@ -10,7 +10,7 @@ use super::saver::{Captured, Saver};
 use super::{Layout, Migration, StateError};
 use crate::base::{SmallMap, small_map_of};
 use crate::codec::fields::StateBytes;
-use crate::codec::{DecodeError, Doubt, EncodeError, Format, Use, decode_prefix, decode_stored};
+use crate::codec::{DecodeError, Doubt, EncodeError, Format, Use, decode_prefix, decode_stored, decode_to_convert};
 
 /// No stored field is larger, so a migration decodes no larger one in the line of an import.
 #[cfg(feature = "export")]
@@ -127,6 +127,11 @@ impl OldState {
     /// Returns whether the state is stored in the version of the layout.
     pub(super) fn is_current(&self) -> bool {
         self.version == self.layout.version
+    }
+
+    /// Returns the version of the layout.
+    pub(super) fn own_version(&self) -> u32 {
+        self.layout.version
     }
 
     /// Upgrades the state to the version of the layout. Defaults are filled in later, by [`Persistent::load`](super::Persistent::load).
@@ -246,7 +251,9 @@ impl OldState {
     #[doc(hidden)]
     pub fn __load<T: DeserializeOwned>(&mut self, field: &str) -> Result<T, StateError> {
         let value = self.take_existing(field)?;
-        decode_stored(&value.bytes).map_err(|source| self.unreadable(field, source))
+        // The row of a newer version counts as current, and keeps the added fields that this program lacks. An earlier one is replaced.
+        let decoded = if self.is_current() { decode_stored(&value.bytes) } else { decode_to_convert(&value.bytes) };
+        decoded.map_err(|source| self.unreadable(field, source))
     }
 
     /// Works like [`take_or`](Self::take_or) after the last migration.
@@ -275,7 +282,7 @@ impl OldState {
 
     fn decode_field<T: DeserializeOwned>(&self, field: &str, value: &OldField) -> Result<T, StateError> {
         match value.form {
-            Form::Stored => decode_stored(&value.bytes).map_err(|source| self.unreadable(field, source)),
+            Form::Stored => decode_to_convert(&value.bytes).map_err(|source| self.unreadable(field, source)),
             #[cfg(feature = "export")]
             Form::Json => super::json::read(&String::from_utf8_lossy(&value.bytes), false, IMPORTED_FIELD_BYTES)
                 .map_err(|error| self.not_imported(field, &error)),

@@ -7,7 +7,7 @@ use super::history::History;
 use super::saver::{Captured, Saver};
 use super::{EventsOf, KeptFields, Layout};
 use crate::base::BoxError;
-use crate::codec::{DecodeError, EncodeError};
+use crate::codec::{DecodeError, EncodeError, ProtectedField};
 
 /// The state as of the last record.
 #[derive(Debug)]
@@ -50,6 +50,9 @@ pub(crate) enum RecordError {
          `NodeConfig::level_after` and `level_max`"
     )]
     BelowLevel,
+    /// The new value of a field would lack what a newer version has added to the stored one.
+    #[error("cannot change the field `{field}`: {source}")]
+    Protected { field: &'static str, source: ProtectedField },
     /// A value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] EncodeError),
@@ -115,11 +118,19 @@ impl RecordedState {
         Ok(Self { kind, loaded, kept: None })
     }
 
-    /// Notes that the state was [narrowed](super::narrow), so that no record drops the fields of the newer version.
-    pub(crate) fn keep(&mut self, kept: KeptFields) {
+    /// Notes that the loaded `state` was [narrowed](super::narrow), so that no record drops the fields of the newer version.
+    pub(crate) fn keep(&mut self, kept: KeptFields, state: &[u8]) {
         self.kept = Some(kept);
-        if let Kind::Events(history) = &mut self.kind {
-            history.stop_snapshots();
+        match &mut self.kind {
+            Kind::Fields(captured) => captured.find_unknown_fields(state),
+            Kind::Events(history) => history.stop_snapshots(),
+        }
+    }
+
+    /// Notes that the actor has been restored from this state. `save` saves it.
+    pub(crate) fn note_restored(&mut self, save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>) {
+        if let Kind::Fields(captured) = &mut self.kind {
+            captured.note_restored(save);
         }
     }
 
@@ -166,7 +177,8 @@ impl RecordedState {
     ) -> Result<Option<Vec<u8>>, RecordError> {
         let record = match &mut self.kind {
             Kind::Fields(captured) => {
-                let overhead = limits.overhead + self.kept.map_or(0, |kept| kept.bytes as usize);
+                let overhead =
+                    limits.overhead + self.kept.map_or(0, |kept| kept.bytes as usize + captured.unknown_bytes());
                 captured.next_record(save, RecordLimits { overhead, ..limits })?
             }
             Kind::Events(history) => history.next_record(emitted, save, limits)?,

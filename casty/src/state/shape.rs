@@ -10,7 +10,7 @@ use super::key_type::{KeyType, SORTED};
 use super::{Declared, Layout};
 use crate::base::CollectTree;
 use crate::base::stable_hash;
-use crate::codec::{Fit, NewVariants};
+use crate::codec::{Fit, NewField, NewVariants};
 
 /// The shape of the state that one version of a program stores: the fingerprints of its fields and of its events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -398,7 +398,7 @@ impl Reader {
     }
 
     /// Checks that a program with an older shape could run the state of this one: all that it knows must be unchanged, except for new
-    /// variants.
+    /// variants and added fields.
     pub(crate) fn check_keeper(&self, keeper: &StateShape, schema: Option<&StateSchema>) -> Result<(), StateMismatch> {
         let stored = keeper.version;
         let version = self.shape.version;
@@ -453,7 +453,10 @@ impl<'a> Type<'a> {
     fn is_kept_by(self, earlier: Self) -> bool {
         let finds_variants = |(earlier, later): (&String, &String)| match KeyType::parse(earlier) {
             Some(key) => key.is_known(),
-            None => NewVariants::between(earlier, later).is_some_and(|variants| variants.can_be_found()),
+            None => match NewVariants::between(earlier, later) {
+                Some(variants) => variants.can_be_found(),
+                None => !NewField::between(earlier, later).is_empty(),
+            },
         };
         self.fits(Fit::Same, earlier)
             || self.fits(Fit::Grows, earlier) && earlier.schema.zip(self.schema).is_some_and(finds_variants)

@@ -5,7 +5,8 @@ use std::io;
 use bytes::Bytes;
 
 use crate::codec::fields::Raw;
-use crate::codec::{DecodeError, decode_prefix, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{DecodeError, decode_prefix};
 
 /// Some rows of a table, encoded as one sequence of keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

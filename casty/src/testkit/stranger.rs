@@ -159,7 +159,7 @@ async fn welcome(mut stream: TcpStream, me: &Member) -> io::Result<()> {
 }
 
 fn encoded(message: &impl Serialize) -> io::Result<Vec<u8>> {
-    crate::codec::encode(message).map_err(io::Error::other)
+    crate::codec::own::encode(message).map_err(io::Error::other)
 }
 
 fn framed(kind: Kind, body: &[u8]) -> io::Result<Vec<u8>> {

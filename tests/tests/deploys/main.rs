@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod added;
 mod bank;
 mod canaries;
 mod health;

@@ -38,13 +38,14 @@ pub(super) fn messages(model: &Model) -> TokenStream {
     let mut values = Vec::new();
     for (handler, own) in own {
         let (ident, cfgs) = (&own.ident, &handler.cfgs);
-        let Parts { derives, impls: traits } = message::expand_outside(
+        let parts = message::expand_outside(
             args(model, own),
             item(own),
             model.args.messages.as_ref(),
             &quote!(#module::#ident),
         );
-        definitions.push(definition(model, handler, own, &derives, &mut fields));
+        definitions.push(definition(model, handler, own, &parts, &mut fields));
+        let traits = parts.impls;
         impls.push(if cfgs.is_empty() { traits } else { quote!(#(#cfgs)* const _: () = { #traits };) });
         match own.import {
             Import::AsValue if own.fields.is_empty() => {
@@ -109,7 +110,7 @@ fn definition(
     model: &Model,
     handler: &Handler,
     own: &OwnMessage,
-    derives: &TokenStream,
+    parts: &Parts,
     types: &mut FieldTypes,
 ) -> TokenStream {
     let mut ident = own.ident.clone();
@@ -119,10 +120,13 @@ fn definition(
     }
     let vis = namespace::deepen(&own.vis, 1);
     let (docs, wanted) = (docs(model, handler, own), &own.derives);
-    let fields = own.fields.iter().map(|Field { ident, ty, self_describing }| {
+    let derives = &parts.derives;
+    let mut of_added = parts.added.iter();
+    let fields = own.fields.iter().map(|Field { ident, ty, self_describing, added }| {
         let ty = if is_shown(model, ty) { ty.clone() } else { types.name(ty, &handler.cfgs) };
         let with = (self_describing.is_some() && !derives.is_empty()).then(path::self_describing);
-        quote!(#with #vis #ident: #ty)
+        let added = added.as_ref().and_then(|_| of_added.next());
+        quote!(#with #added #vis #ident: #ty)
     });
     let body = if fields.len() == 0 { quote!(;) } else { quote!({ #(#fields,)* }) };
     // If another method has the same name, the compiler reports it where the item begins. With this span, that is the method.
@@ -160,7 +164,9 @@ fn docs(model: &Model, handler: &Handler, own: &OwnMessage) -> TokenStream {
 /// Returns the struct with the types as the user wrote them.
 fn item(own: &OwnMessage) -> DeriveInput {
     let OwnMessage { ident, vis, fields, derives, .. } = own;
-    let fields = fields.iter().map(|Field { ident, ty, self_describing }| quote!(#self_describing #vis #ident: #ty));
+    let fields = fields
+        .iter()
+        .map(|Field { ident, ty, self_describing, added }| quote!(#self_describing #added #vis #ident: #ty));
     let body = if fields.len() == 0 { quote!(;) } else { quote!({ #(#fields,)* }) };
     parse_quote!(#(#derives)* #vis struct #ident #body)
 }

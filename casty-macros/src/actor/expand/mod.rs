@@ -14,7 +14,7 @@ use syn::{Generics, Ident, Type};
 
 use super::block::MARKERS;
 use super::model::Model;
-use crate::attr::SELF_DESCRIBING;
+use crate::attr::{ADDED, SELF_DESCRIBING};
 use crate::{fallback, recover};
 
 /// Returns the user's block and all generated code.
@@ -22,7 +22,7 @@ pub(crate) fn actor(model: &Model) -> TokenStream {
     let block = &model.block;
     // The compiler may skip the rest of a block after a syntax error, so each such item gets its own block.
     let broken = model.broken.iter().map(|item| {
-        let item = recover::without_attributes(item.clone(), &[MARKERS, &[SELF_DESCRIBING]].concat());
+        let item = recover::without_attributes(item.clone(), &[MARKERS, &[SELF_DESCRIBING, ADDED]].concat());
         let mut block = block.clone();
         block.items = vec![syn::ImplItem::Verbatim(item)];
         block

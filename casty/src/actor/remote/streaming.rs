@@ -94,7 +94,7 @@ impl Inflow {
             self.exchange.pull(self.from, self.stream, std::mem::take(&mut self.taken));
         }
         let _inside = Entered::new(Some(Arc::clone(&self.exchange)));
-        Poll::Ready(Some(codec::decode(&bytes).map_err(|error| {
+        Poll::Ready(Some(codec::decode_reply(&bytes).map_err(|error| {
             tracing::warn!(
                 target: "casty::actor::remote::streaming",
                 from = %label(&self.from),

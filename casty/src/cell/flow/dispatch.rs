@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Flow, Run, RunId, encode_value};
 use crate::actor::{Actor, Ctx, Handles, Message, SentTo, WireMessage};
-use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, stack, tag};
+use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, decode_reply, stack, tag};
 use crate::ledger::{Cancel, CancelCause, END_RUN, END_RUN_NAME, FlowOf, History, Ledger, Outcome, Polled, Refusal};
 use crate::ledger::{Replay, Returned, RunKey, RunRules, StepTypes, StoredMessage};
 use crate::state::ShowFields;
@@ -262,13 +262,13 @@ fn call_then<A: HandlesFlow<M>, M>(actor: &mut A, ended: Option<History>, ctx: &
 
 /// Decodes a value that the flow of `M` has returned, and passes it to `show`. Returns whether it could.
 pub fn show_result<A: HandlesFlow<M>, M>(bytes: &[u8], show: &mut impl ShowFields) -> bool {
-    decode::<A::Output>(bytes).map(|result| show.field(A::__FLOW, &result)).is_ok()
+    decode_reply::<A::Output>(bytes).map(|result| show.field(A::__FLOW, &result)).is_ok()
 }
 
 /// Decodes the outcome of an ended run.
 pub(crate) fn outcome_of<R: Serialize + DeserializeOwned>(ended: &History) -> Result<Outcome<R>, DecodeError> {
     match ended.outcome(Format::of(Shape::of_written::<R>))? {
-        Ok(value) => decode(value).map(Ok),
+        Ok(value) => decode_reply(value).map(Ok),
         Err(cancelled) => Ok(Err(cancelled)),
     }
 }

@@ -33,6 +33,8 @@ pub(super) enum Cause {
     Unread(&'static str),
     /// This variant is written with another index than it is read.
     OtherVariant(&'static str),
+    /// The default of an added field doesn't encode as zeros.
+    OtherDefault,
 }
 
 /// The weight of a cause that needs no decoding to confirm it.
@@ -48,6 +50,11 @@ impl Cause {
             Self::Any | Self::OtherCount(_) => 3,
             _ => CERTAIN,
         }
+    }
+
+    /// Returns what removes the cause.
+    pub(super) fn remedy(self, used: Use) -> String {
+        if self == Self::OtherDefault { "make that field an `Option`".to_owned() } else { used.remedy() }
     }
 }
 
@@ -90,6 +97,9 @@ impl Doubt {
             }
             Cause::OtherVariant(name) => {
                 format!("{} would be read as another variant, because a variant before it has `skip`", inside(name))
+            }
+            Cause::OtherDefault => {
+                format!("the default of the added field in {place} is not `None`, zero, empty or the first variant")
             }
         })
     }

@@ -1,10 +1,14 @@
 //! Writes the format that [`decoder`](crate::codec::decoder) reads, and compares each part with what the reader of the type expects there.
 
+use std::mem::{replace, take};
+
 use serde::Serialize;
 use serde::ser::{self, Serializer};
 
 use super::doubt::{Cause, Doubt};
 use super::numbers;
+use crate::codec::added::tail::{FieldRecord, Records, put_tail};
+use crate::codec::added::{Mark, is_zero};
 use crate::codec::schema::{Kind, Node};
 use crate::codec::stack::Floor;
 use crate::codec::write_error::WriteError;
@@ -20,11 +24,66 @@ pub(in crate::codec) struct Encoder {
     pub(super) nodes: &'static [Node],
     /// The strongest reason so far to think that the bytes do not read back.
     pub(super) doubt: Option<Doubt>,
+    /// The number of structs that have ended. A struct's added fields come last, so while they are written, this is its number.
+    structs: u64,
+    /// The records of the added fields so far.
+    records: Vec<u8>,
+}
+
+/// The progress in the value around an added field.
+struct OuterValue {
+    /// Where the body of the field begins in the output.
+    begin: usize,
+    structs: u64,
+    records: Vec<u8>,
 }
 
 impl Encoder {
+    #[inline]
+    pub(super) fn new(out: Vec<u8>, floor: Floor, nodes: &'static [Node]) -> Self {
+        Self { out, floor, nodes, doubt: None, structs: 0, records: Vec::new() }
+    }
+
+    /// Writes the body of a value. [`finish`](Self::finish) has to follow.
     pub(in crate::codec) fn write<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         value.serialize(At { node: self.nodes.first().unwrap_or(&UNKNOWN), encoder: self })
+    }
+
+    /// Appends the added fields of the value, and returns all bytes.
+    #[inline]
+    pub(super) fn finish(mut self) -> Vec<u8> {
+        if !self.records.is_empty() {
+            put_tail(&self.records, &mut self.out);
+        }
+        self.out
+    }
+
+    /// Forgets all that was written from `begin` on.
+    pub(super) fn rewind(&mut self, begin: usize) {
+        self.out.truncate(begin);
+        self.structs = 0;
+        self.records.clear();
+    }
+
+    fn begin_added(&mut self) -> OuterValue {
+        OuterValue { begin: self.out.len(), structs: take(&mut self.structs), records: take(&mut self.records) }
+    }
+
+    /// Moves the value of an added field from the body into a record, unless it is the default.
+    fn end_added(&mut self, outer: OuterValue, mark: &'static str, node: &'static Node) {
+        let inner = replace(&mut self.records, outer.records);
+        self.structs = outer.structs;
+
+        let body = &self.out[outer.begin..];
+        match Mark::parse(mark) {
+            Some(_) if inner.is_empty() && is_zero(body) => {}
+            Some(Mark { may_drop, position, name }) => {
+                let place = (self.structs, position);
+                FieldRecord { place, may_drop, name, body, records: Records(&inner) }.put(&mut self.records);
+            }
+            None => self.doubt(node, Cause::OtherDefault),
+        }
+        self.out.truncate(outer.begin);
     }
 
     #[cold]
@@ -195,17 +254,26 @@ impl<'e> Serializer for At<'e> {
 
     #[inline]
     fn serialize_unit_struct(mut self, _: &'static str) -> Result {
-        self.expect(Kind::UnitStruct);
+        self.expect(Kind::UnitStruct).structs += 1;
         Ok(())
     }
 
     fn serialize_unit_variant(self, name: &'static str, index: u32, variant: &'static str) -> Result {
-        self.variant(name, index, variant, Kind::UnitStruct).map(drop)
+        self.variant(name, index, variant, Kind::UnitStruct)?.encoder.structs += 1;
+        Ok(())
     }
 
     #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result {
-        value.serialize(self.open(Kind::Newtype, name)?.next())
+        if !Mark::is_mark(name) {
+            return value.serialize(self.open(Kind::Newtype, name)?.next());
+        }
+
+        let mut open = self.open(Kind::Added, name)?;
+        let outer = open.encoder.begin_added();
+        value.serialize(open.next())?;
+        open.encoder.end_added(outer, name, open.node);
+        Ok(())
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -455,6 +523,7 @@ macro_rules! structs {
 
             #[inline]
             fn end(self) -> Result {
+                self.encoder.structs += 1;
                 self.close()
             }
         }

@@ -27,7 +27,9 @@ use serde::de::DeserializeOwned;
 use self::doubt::Cause;
 pub(crate) use self::doubt::{Doubt, Use};
 use self::encoder::Encoder;
-use super::decoder::{self, ReadError};
+use super::added::reader::UnknownRule;
+use super::added::tail::{bodies_of, may_have_tail, put_bodies};
+use super::decoder::{self, Decoder, ReadError, Reading};
 use super::described::take_unread;
 use super::sandbox::{Purpose, Sandbox};
 use super::schema::Kind;
@@ -51,19 +53,19 @@ pub(crate) fn encode_value<T: Serialize + DeserializeOwned>(value: &T) -> Result
     encode_checked(value, Use::Other, &mut out).map(|()| out)
 }
 
-/// Decodes a value, and returns the number of remaining bytes. If it can, it also encodes the value again, and returns `true`.
-pub(super) type ReadBack = fn(&[u8], &mut Encoder) -> Result<(usize, bool), ReadError>;
+/// Decodes a value. If it can, it also encodes the value again, and returns `true`.
+pub(super) type ReadBack = fn(&mut Decoder<'_>, &mut Encoder) -> Result<bool, ReadError>;
 
-pub(super) fn read<T: DeserializeOwned>(bytes: &[u8], encoder: &mut Encoder) -> Result<(usize, bool), ReadError> {
-    decoder::read::<T>(bytes, encoder.floor).map(|(_, rest)| (rest.len(), false))
+pub(super) fn read<T: DeserializeOwned>(decoder: &mut Decoder<'_>, _: &mut Encoder) -> Result<bool, ReadError> {
+    T::deserialize(decoder).map(|_| false)
 }
 
 pub(super) fn read_and_write<T: Serialize + DeserializeOwned>(
-    bytes: &[u8],
+    decoder: &mut Decoder<'_>,
     encoder: &mut Encoder,
-) -> Result<(usize, bool), ReadError> {
-    let (value, rest) = decoder::read::<T>(bytes, encoder.floor)?;
-    Ok((rest.len(), encoder.write(&value).is_ok()))
+) -> Result<bool, ReadError> {
+    let value = T::deserialize(decoder)?;
+    Ok(encoder.write(&value).is_ok())
 }
 
 /// The checks of one type in this process.
@@ -77,17 +79,18 @@ pub(crate) struct Format {
     /// Whether the type writes other names than it reads, and its samples show that this does no harm.
     is_renamed: bool,
     /// The fault of some values of the type, as far as its schema and samples show.
-    flaw: Option<String>,
+    flaw: Option<(String, Cause)>,
     /// The place of a hash table in the type.
     hash_table: Option<String>,
     schema: OnceLock<String>,
 }
 
 /// A value that was decoded, and encoded again if that was possible.
-struct Decoded {
+struct Decoded<'a> {
+    reading: Reading<'a>,
     again: Option<Vec<u8>>,
     doubt: Option<Doubt>,
-    /// The bytes of self-describing values that do not belong to their content.
+    /// The bytes of self-describing values that do not belong to their content, and the bodies of unknown added fields.
     unread: Vec<u8>,
 }
 
@@ -144,7 +147,7 @@ impl Format {
         *format.is_suspect.get_mut() = has_tuples && !all_return;
         format.is_renamed &=
             all_return && !plain.clone().any(|node| matches!(node.kind, Kind::Described | Kind::Unknown));
-        format.flaw = doubt.and_then(|doubt| doubt.explain(schema));
+        format.flaw = doubt.and_then(|doubt| Some((doubt.explain(schema)?, doubt.cause)));
         format
     }
 
@@ -175,11 +178,15 @@ impl Format {
         values.iter().any(|value| variants.occur_in(value) || variants.has_tagged && !self.keeps(value))
     }
 
-    /// Returns whether this type decodes a stored value, and encodes it again without a change.
+    /// Returns whether this type decodes a stored value, and encodes it again without a change, apart from the added fields that it lacks.
     ///
     /// The writer of the value has checked the same with its type. So this finds the variants that a schema does not name.
     pub(crate) fn keeps(&self, value: &[u8]) -> bool {
-        self.fault(Use::Stored, value, None, true).is_none()
+        match self.decode(value) {
+            Ok(Ok(decoded)) => !self.changes(value, decoded),
+            Ok(Err(error)) => error.is_too_deep(),
+            Err(_) => false,
+        }
     }
 
     /// Returns whether the values that a run has stored with this schema can be read. Their types may have had other names and variants.
@@ -207,7 +214,7 @@ impl Format {
 
     /// Returns why some values of the type will be refused, and what to do. `None` does not prove that all values work.
     pub(crate) fn flaw(&self, used: Use) -> Option<String> {
-        self.flaw.as_ref().map(|flaw| format!("{flaw}; {}", used.remedy()))
+        self.flaw.as_ref().map(|(flaw, cause)| format!("{flaw}; {}", cause.remedy(used)))
     }
 
     /// Appends `value` to `out`, unless it would not read back.
@@ -248,15 +255,16 @@ impl Format {
         let (begin, mut encoder) = (out.len(), self.encoder(std::mem::take(out)));
         let mut written = write(&mut encoder);
         if written.as_ref().is_err_and(WriteError::is_too_deep) {
-            encoder.out.truncate(begin);
+            encoder.rewind(begin);
             stack::run_codec(stack::ENCODE_BYTES_MAX, &mut |floor| {
                 encoder.floor = floor;
                 written = write(&mut encoder);
             });
         }
-        *out = encoder.out;
+        let doubt = encoder.doubt;
+        *out = encoder.finish();
         match written {
-            Ok(()) => Ok(encoder.doubt),
+            Ok(()) => Ok(doubt),
             Err(error) if error.is_skipped_variant() => {
                 Err(refusal(of, used, &format!("{error}, because it has `skip`"), "use another variant"))
             }
@@ -265,7 +273,7 @@ impl Format {
     }
 
     fn encoder(&self, out: Vec<u8>) -> Encoder {
-        Encoder { out, floor: Floor::near(), nodes: &self.shape.schema().nodes, doubt: None }
+        Encoder::new(out, Floor::near(), &self.shape.schema().nodes)
     }
 
     /// Checks that the bytes of a `of` read back. `doubt` is what [`write`](Self::write) has returned for them.
@@ -293,7 +301,7 @@ impl Format {
         };
         self.is_suspect.fetch_or(doubt.is_none(), Ordering::Relaxed);
         Err(match doubt.map(|doubt| (doubt.cause, doubt.explain(self.shape.schema()))) {
-            Some((_, Some(cause))) => refusal(of, used, &cause, &used.remedy()),
+            Some((cause, Some(explained))) => refusal(of, used, &explained, &cause.remedy(used)),
             Some((Cause::Unknown, _)) => refusal(of, used, &fault, &used.remedy()),
             _ => refusal(of, used, &fault, "make the `Deserialize` of its types read what their `Serialize` writes"),
         })
@@ -310,33 +318,75 @@ impl Format {
             Ok(Err(error)) => return Some(format!("it cannot be decoded: {error}")),
             Err(_) => return (!may_reject).then(|| "its `Deserialize` panics".to_owned()),
         };
-        let again = first.again.filter(|again| compares && !is_permutation([bytes, &[]], [again, &[]]))?;
+        if let Some(field) = UnknownRule::Reject.rejected(&first.reading.unknown) {
+            return Some(format!("its added field `{field}` is not read"));
+        }
+        (compares && self.changes(bytes, first)).then(|| "it is decoded as another value".to_owned())
+    }
+
+    /// Returns whether the value that was decoded from `bytes` has another encoding.
+    fn changes(&self, bytes: &[u8], first: Decoded<'_>) -> bool {
+        let Some(again) = first.again else { return false };
+        // The numbers of structs depend on the order of a hash table, and an unknown field has a record but no content.
+        let has_other_records = self.hash_table.is_some() || !first.reading.unknown.is_empty();
+        let is_same = |[one, more]: [&[u8]; 2], [other, rest]: [&[u8]; 2]| {
+            is_permutation([one, more], [other, rest])
+                || has_other_records && is_permutation([&bodies_of(one), more], [&bodies_of(other), rest])
+        };
+        if is_same([bytes, &[]], [&again, &[]]) {
+            return false;
+        }
+
         // As in JSON, a self-describing value may have fields that are written and not read. They do not count.
         let unread_again = self.decode(&again).ok().and_then(Result::ok).map(|second| second.unread);
-        let is_same = unread_again.is_some_and(|unread| is_permutation([bytes, &unread], [&again, &first.unread]));
+        if unread_again.is_some_and(|unread| is_same([bytes, &unread], [&again, &first.unread])) {
+            return false;
+        }
         // The comparison says nothing about a type that is encoded differently each time, for example with a random nonce.
-        let is_repeatable = is_permutation([&again, &[]], [&self.decode(bytes).ok()?.ok()?.again?, &[]]);
-        (!is_same && is_repeatable).then(|| "it is decoded as another value".to_owned())
+        let repeated = self.decode(bytes).ok().and_then(Result::ok).and_then(|decoded| decoded.again);
+        repeated.is_some_and(|repeated| is_same([&again, &[]], [&repeated, &[]]))
+    }
+
+    /// Returns what this type makes of a value, or `None` if it cannot decode it.
+    pub(super) fn survey<'a>(&self, value: &'a [u8]) -> Option<Reading<'a>> {
+        Some(self.decode(value).ok()?.ok()?.reading)
+    }
+
+    /// Returns whether a value has an added field that this type lacks, and must not drop.
+    pub(crate) fn lacks_field_in(&self, value: &[u8]) -> bool {
+        let reading = may_have_tail(value).then(|| self.survey(value)).flatten();
+        reading.is_some_and(|reading| UnknownRule::RejectProtected.rejected(&reading.unknown).is_some())
     }
 
     /// Decodes a value in the sandbox.
-    fn decode(&self, bytes: &[u8]) -> std::thread::Result<Result<Decoded, ReadError>> {
+    fn decode<'a>(&self, bytes: &'a [u8]) -> std::thread::Result<Result<Decoded<'a>, ReadError>> {
         let (_sandbox, mut encoder) = (Sandbox::enter(Purpose::Check), self.encoder(Vec::new()));
         let read_back = self.shape.read_back();
+        let mut is_written = false;
+        let mut read_with = |floor| {
+            decoder::read_whole(bytes, floor, &mut |decoder| {
+                drop(take_unread());
+                encoder.rewind(0);
+                encoder.floor = floor;
+                is_written = read_back(decoder, &mut encoder)?;
+                Ok(())
+            })
+        };
         let read = catch_unwind(AssertUnwindSafe(|| {
-            let mut read = read_back(bytes, &mut encoder);
+            let mut read = read_with(Floor::near());
             if read.as_ref().is_err_and(ReadError::is_too_deep) {
-                stack::run_codec(usize::MAX, &mut |floor| {
-                    drop(take_unread());
-                    encoder.floor = floor;
-                    read = read_back(bytes, &mut encoder);
-                });
+                stack::run_codec(usize::MAX, &mut |floor| read = read_with(floor));
             }
             read
         }));
-        let unread = take_unread();
-        Ok(read?.and_then(|(rest, is_written)| match rest {
-            0 => Ok(Decoded { again: is_written.then_some(encoder.out), doubt: encoder.doubt, unread }),
+
+        let mut unread = take_unread();
+        Ok(read?.and_then(|reading| match reading.remaining {
+            0 => {
+                put_bodies(reading.unknown.iter().map(|unknown| unknown.record).collect(), &mut unread);
+                let doubt = encoder.doubt;
+                Ok(Decoded { reading, again: is_written.then(|| encoder.finish()), doubt, unread })
+            }
             rest => Err(ReadError::malformed(format_args!("it is too long (remaining bytes: {rest})"))),
         }))
     }

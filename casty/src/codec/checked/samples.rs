@@ -16,7 +16,7 @@ pub(super) fn of(schema: &Schema) -> impl Iterator<Item = Vec<u8>> {
     [true, false].into_iter().flat_map(move |is_full| {
         let mut turns = vec![0; schema.nodes.len()];
         (0..variants.clamp(1, SAMPLES_MAX / 2)).filter_map(move |_| {
-            let encoder = Encoder { out: Vec::new(), floor: Floor::near(), nodes: &[], doubt: None };
+            let encoder = Encoder::new(Vec::new(), Floor::near(), &[]);
             let mut writer = Writer { nodes: &schema.nodes, encoder, turns: &mut turns, is_full, left: NODES_MAX };
             writer.node(0, true).map(|()| writer.encoder.out)
         })
@@ -40,6 +40,8 @@ impl Writer<'_> {
         let is_outermost = is_outermost && node.name.is_empty();
         match node.kind {
             Kind::Unknown | Kind::Any | Kind::Described => None,
+            // The field has its default.
+            Kind::Added => Some(()),
             Kind::Option | Kind::Seq | Kind::Map => {
                 let begin = self.encoder.out.len();
                 self.encoder.out.push(1);

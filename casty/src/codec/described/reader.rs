@@ -12,7 +12,7 @@ use serde::forward_to_deserialize_any;
 use super::writer::{LIST, MAP};
 use super::{BREAK, NULL, SOME};
 use crate::codec::decoder::ReadError;
-use crate::codec::encode_into;
+use crate::codec::own::encode_into;
 use crate::codec::sandbox::{self, Purpose};
 use crate::codec::stack::Floor;
 

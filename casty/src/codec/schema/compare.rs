@@ -3,14 +3,15 @@
 use super::{Kind, Node, Part, Schema, Slot};
 use crate::base::StableMap;
 
-/// How well two types must fit. Outside of self-describing values, they differ only by variants at the ends of enums.
+/// How well two types must fit. Outside of self-describing values, they differ only by variants at the ends of enums, and by
+/// added fields at the ends of structs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     /// Nothing has changed.
     Same,
-    /// Nothing has changed, except that the later type may have more variants.
+    /// Nothing has changed, except that the later type may have more variants and added fields.
     Grows,
-    /// The later type reads every value of the earlier one, and drops nothing. It may have more optional fields, and more variants.
+    /// The later type reads every value of the earlier one, and drops nothing. It may have more optional or added fields, and more variants.
     Reads,
     /// Each type reads every value of the other one, and ignores the fields that it lacks.
     Exchanges,
@@ -41,7 +42,8 @@ impl Fit {
         }
         let (Some(earlier), Some(mut later)) = (Schema::parse(earlier), Schema::parse(later)) else { return false };
         let (before, now) = (earlier.outermost(), later.outermost());
-        if earlier.nodes[before].kind == later.nodes[now].kind {
+        let kind = |node: &Node| if node.kind == Kind::UnitStruct { Kind::Struct } else { node.kind };
+        if kind(&earlier.nodes[before]) == kind(&later.nodes[now]) {
             later.nodes[now].name.clone_from(&earlier.nodes[before].name);
         }
         self.holds_for(&earlier, &later)
@@ -72,7 +74,7 @@ impl Fit {
             if seen.insert(pair, ()).is_some() || ours.kind == Kind::Unknown || theirs.kind == Kind::Unknown {
                 continue;
             }
-            let Some(parts) = self.parts(ours, theirs, is_described, names) else { return false };
+            let Some(parts) = self.parts((reader, ours), (writer, theirs), is_described, names) else { return false };
             let is_described = is_described || ours.kind == Kind::Described;
             open.extend(parts.into_iter().map(|(ours, theirs)| (ours, theirs, is_described)));
         }
@@ -80,10 +82,19 @@ impl Fit {
     }
 
     /// Returns the parts that must fit for `reader` to read what `writer` writes, or `None` if it cannot.
-    fn parts(self, reader: &Node, writer: &Node, is_described: bool, names: Names) -> Option<Vec<(Slot, Slot)>> {
+    fn parts(
+        self,
+        (reader_schema, reader): (&Schema, &Node),
+        (writer_schema, writer): (&Schema, &Node),
+        is_described: bool,
+        names: Names,
+    ) -> Option<Vec<(Slot, Slot)>> {
+        let reader_adds = reader_schema.adds_fields(reader, writer);
+        let writer_adds = writer_schema.adds_fields(writer, reader);
+
         // A unit struct describes itself like a struct that ignores all fields. A unit variant has no name here.
         let is_empty = |node: &Node| is_described && node.kind == Kind::UnitStruct && !node.name.is_empty();
-        let kind = |node: &Node| if is_empty(node) { Kind::Struct } else { node.kind };
+        let kind = |node: &Node| if is_empty(node) || reader_adds || writer_adds { Kind::Struct } else { node.kind };
         if kind(reader) != kind(writer) || reader.accepts != writer.accepts {
             return None;
         }
@@ -91,8 +102,9 @@ impl Fit {
             let may_differ = names == Names::OfParts || self == Self::Grows;
             return (ours == theirs || may_differ || self == Self::Reads && ours > theirs).then(Vec::new);
         }
-        let may_grow = reader.kind == Kind::Enum && (names == Names::OfParts || self == Self::Grows);
-        let has_grown = reader.kind == Kind::Enum && self == Self::Reads && reader.parts.len() > writer.parts.len();
+        let can_grow = reader.kind == Kind::Enum || reader_adds || writer_adds;
+        let may_grow = can_grow && (names == Names::OfParts || self == Self::Grows);
+        let has_grown = can_grow && self == Self::Reads && reader.parts.len() > writer.parts.len();
         if !is_described || !matches!(kind(reader), Kind::Struct | Kind::Enum) {
             let pairs = reader.parts.iter().zip(&writer.parts);
             let fits = (reader.name == writer.name || names == Names::OfParts)
@@ -117,6 +129,15 @@ impl Fit {
 }
 
 impl Schema {
+    /// Returns whether `node` is a struct of this schema that has more fields than `other`, and whether all of these are added ones.
+    pub(super) fn adds_fields(&self, node: &Node, other: &Node) -> bool {
+        let further = node.parts.get(other.parts.len()..).unwrap_or_default();
+        node.kind == Kind::Struct
+            && matches!(other.kind, Kind::Struct | Kind::UnitStruct)
+            && !further.is_empty()
+            && further.iter().all(|part| self.nodes[part.slot].kind == Kind::Added)
+    }
+
     /// Returns the type itself, or its content if it is self-describing.
     fn outermost(&self) -> Slot {
         match &self.nodes[0] {
@@ -126,25 +147,23 @@ impl Schema {
     }
 }
 
-/// Returns the enums that two fitting types have at the same places, and whether they are inside a self-describing value.
-pub(super) fn pairs_of_enums<'a>(reader: &'a Schema, writer: &'a Schema) -> Vec<(&'a Node, &'a Node, bool)> {
-    let mut enums = Vec::new();
+/// Returns the slots that two fitting types have at the same places, and whether they are inside a self-describing value.
+pub(super) fn pairs_of(reader: &Schema, writer: &Schema) -> Vec<(Slot, Slot, bool)> {
+    let mut pairs = Vec::new();
     let mut open = vec![(0, 0, false)];
     let mut seen = StableMap::default();
     while let Some(pair @ (ours, theirs, is_described)) = open.pop() {
         let ours = &reader.nodes[ours];
         let theirs = &writer.nodes[theirs];
         if seen.insert(pair, ()).is_none()
-            && let Some(parts) = Fit::Exchanges.parts(ours, theirs, is_described, Names::OfParts)
+            && let Some(parts) = Fit::Exchanges.parts((reader, ours), (writer, theirs), is_described, Names::OfParts)
         {
-            if ours.kind == Kind::Enum || ours.tags.is_some() {
-                enums.push((ours, theirs, is_described));
-            }
+            pairs.push(pair);
             let is_described = is_described || ours.kind == Kind::Described;
             open.extend(parts.into_iter().map(|(ours, theirs)| (ours, theirs, is_described)));
         }
     }
-    enums
+    pairs
 }
 
 pub(super) fn share_a_name(one: &Part, other: &Part) -> bool {

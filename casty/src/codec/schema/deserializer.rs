@@ -16,7 +16,6 @@ use serde::forward_to_deserialize_any;
 
 use super::Kind;
 use super::tracer::{Ask, Key, Plan, Tracer};
-use crate::codec::described::MARK;
 
 /// Decodes one sample value of `T`.
 pub(super) fn run<T: DeserializeOwned>(tracer: &mut Tracer) {
@@ -165,9 +164,7 @@ impl<'de> Deserializer<'de> for &mut Tracer {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Halt> {
-        let (kind, name) = if name == MARK { (Kind::Described, "") } else { (Kind::Newtype, name) };
-        self.begin(&ask::<V>(kind, name, 1, &[]))?;
-        self.enter(0)?;
+        self.begin_newtype(ask::<V>(Kind::Newtype, name, 1, &[]))?;
         visitor.visit_newtype_struct(self)
     }
 

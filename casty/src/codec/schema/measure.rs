@@ -51,7 +51,7 @@ impl<'a> Measure<'a> {
     fn content(mut self) -> Self {
         // A type may wrap itself.
         for _ in &self.schema.nodes {
-            if !matches!(self.kind(), Kind::Option | Kind::Newtype | Kind::Described) {
+            if !matches!(self.kind(), Kind::Option | Kind::Newtype | Kind::Described | Kind::Added) {
                 break;
             }
             self.is_described |= self.kind() == Kind::Described;
@@ -61,7 +61,7 @@ impl<'a> Measure<'a> {
     }
 
     fn has_bytes(self) -> bool {
-        self.is_described || !matches!(self.kind(), Kind::Unit | Kind::UnitStruct)
+        self.is_described || !matches!(self.kind(), Kind::Unit | Kind::UnitStruct | Kind::Added)
     }
 }
 
@@ -76,7 +76,8 @@ impl<'de> DeserializeSeed<'de> for Measure<'_> {
 macro_rules! scalars {
     ($($method:ident($type:ty))*) => {$(
         fn $method<E: de::Error>(self, _: $type) -> Result<(), E> {
-            self.take(1)
+            // An added field takes no bytes while it has its default.
+            self.take((self.kind() != Kind::Added).into())
         }
     )*};
 }

@@ -3,6 +3,7 @@
 //! The [`tracer`] finds a schema by decoding sample values. A schema has a [`text`], which clusters and contracts store. Schemas are
 //! [compared](compare) by their structure, because different texts can mean the same bytes.
 
+mod added;
 mod compare;
 mod deserializer;
 #[cfg(feature = "export")]
@@ -19,6 +20,7 @@ mod variants;
 
 use serde::de::DeserializeOwned;
 
+pub(crate) use self::added::NewField;
 pub(crate) use self::compare::Fit;
 #[cfg(feature = "export")]
 pub(crate) use self::outline::Outline;
@@ -50,6 +52,8 @@ pub(super) struct Node {
     pub(super) is_derived: bool,
     /// Whether a struct inside a self-describing value ignores unknown fields.
     pub(super) is_open: bool,
+    /// Whether an added field has `may_drop`.
+    may_drop: bool,
     /// Whether a collection is a hash table, whose order differs each time that it is decoded. Not part of the text.
     is_hashed: bool,
     /// The Rust name of the type that is read from a text, or from any value. Not part of the text.
@@ -97,6 +101,8 @@ pub(super) enum Kind {
     Tuple,
     /// A [self-describing](super::SelfDescribing) value.
     Described,
+    /// A field with [`#[added]`](super::added).
+    Added,
     UnitStruct,
     Newtype,
     TupleStruct,
@@ -114,6 +120,7 @@ impl Node {
             tags: None,
             is_derived: false,
             is_open: false,
+            may_drop: false,
             is_hashed: false,
             rust_name: "",
         }
@@ -166,6 +173,26 @@ impl Schema {
         nodes.any(|node| {
             node.kind == Kind::Unknown || node.kind == Kind::Any && node.accepts.is_none() || node.is_buffered()
         })
+    }
+
+    /// Returns whether the type is a struct, perhaps inside newtypes.
+    pub(super) fn is_struct(&self) -> bool {
+        let slots = self.walk(|node| node.kind == Kind::Newtype);
+        slots.into_iter().any(|slot| matches!(self.nodes[slot].kind, Kind::Struct | Kind::UnitStruct))
+    }
+
+    /// Returns the [place](Self::place) of the first added field in the type.
+    pub(crate) fn added_field(&self) -> Option<String> {
+        self.added_slots().next().map(|slot| self.place(slot))
+    }
+
+    /// Returns the number of added fields without `may_drop`.
+    pub(crate) fn protected_fields(&self) -> usize {
+        self.added_slots().filter(|slot| !self.nodes[*slot].may_drop).count()
+    }
+
+    fn added_slots(&self) -> impl Iterator<Item = Slot> {
+        self.walk(|_| true).into_iter().filter(|slot| self.nodes[*slot].kind == Kind::Added)
     }
 
     /// Returns the [place](Self::place) of the first hash table in the type.

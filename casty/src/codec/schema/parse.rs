@@ -1,6 +1,6 @@
 //! Reads the [text](super::text) of a schema.
 
-use super::text::{CONTAINERS, LEAVES, TAGGED, is_plain};
+use super::text::{CONTAINERS, LEAVES, MAY_DROP, TAGGED, is_plain};
 use super::{Kind, Node, Part, Sample, Schema, Slot};
 
 /// The deepest nesting of a text. A struct is written out where it occurs first, which may be deeper than the tracer has gone.
@@ -61,7 +61,8 @@ impl<'a> Parser<'a> {
             return Some(self.add(Node { tags: Some(tags), accepts: Some(1), ..Node::new(Kind::Any) }));
         }
         if let Some(kind) = kind_in(&CONTAINERS) {
-            let slot = self.add(Node::new(kind));
+            let may_drop = kind == Kind::Added && self.skip(MAY_DROP);
+            let slot = self.add(Node { may_drop, ..Node::new(kind) });
             return self.skip("<").then(|| self.parts(slot, ">"))?;
         }
         match self.labels.iter().find(|(label, _)| *label == word) {

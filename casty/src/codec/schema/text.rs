@@ -2,7 +2,7 @@
 //!
 //! A struct or an enum is written out the first time, and then only by its name. `|` separates aliases, `~` names the first sample that
 //! a type accepts, and `?` is unknown. Inside `described<…>`, `name?:` is an optional field, and `..` stands for ignored ones. The text
-//! has no spaces, and other characters in names are escaped as in URLs.
+//! has no spaces, and other characters in names are escaped as in URLs. An added field is `note:added<…>` or `note:added~may_drop<…>`.
 //!
 //! `tagged3?` is an enum with serde's `tag` and three variants. The releases up to 0.1.2 take that for the name of an unknown type, which
 //! fits every other. So the `?` follows only the first time, like the parts of a struct.
@@ -34,8 +34,16 @@ pub(super) const LEAVES: [(Kind, &str); 18] = [
 ];
 
 /// The kinds whose parts stand in angle brackets.
-pub(super) const CONTAINERS: [(Kind, &str); 4] =
-    [(Kind::Option, "option"), (Kind::Seq, "seq"), (Kind::Map, "map"), (Kind::Described, "described")];
+pub(super) const CONTAINERS: [(Kind, &str); 5] = [
+    (Kind::Option, "option"),
+    (Kind::Seq, "seq"),
+    (Kind::Map, "map"),
+    (Kind::Described, "described"),
+    (Kind::Added, "added"),
+];
+
+/// Follows `added` if the field has `may_drop`.
+pub(super) const MAY_DROP: &str = "~may_drop";
 
 /// Precedes the number of variants of an enum with `tag`.
 pub(super) const TAGGED: &str = "tagged";
@@ -79,6 +87,9 @@ impl Text<'_, '_> {
         }
         if let Some((_, name)) = CONTAINERS.iter().find(|(kind, _)| *kind == node.kind) {
             self.out.write_str(name)?;
+        }
+        if node.may_drop {
+            self.out.write_str(MAY_DROP)?;
         }
         match node.kind {
             Kind::Unknown => self.out.write_char('?'),

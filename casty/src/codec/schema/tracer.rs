@@ -9,6 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::deserializer::Halt;
 use super::{Kind, Node, Part, Sample, Schema, Slot};
 use crate::base::SharedSort;
+use crate::codec::added::Mark;
+use crate::codec::described::MARK;
 use crate::codec::sandbox::{Purpose, Sandbox};
 
 /// The most sample values to decode for one type. Most types need a few for each field.
@@ -392,6 +394,20 @@ impl Tracer {
             *self.nodes[frame.slot].tags.get_or_insert(0) += 1;
             self.findings += 1;
         }
+    }
+
+    /// Enters the content of a newtype. Its name may mark a self-describing value or an added field.
+    pub(super) fn begin_newtype(&mut self, mut ask: Ask) -> Result<(), Halt> {
+        let added = Mark::parse(ask.name);
+        if added.is_some() || ask.name == MARK {
+            ask.kind = if added.is_some() { Kind::Added } else { Kind::Described };
+            ask.name = "";
+        }
+        self.begin(&ask)?;
+
+        let slot = self.frame()?.slot;
+        self.nodes[slot].may_drop = added.is_some_and(|mark| mark.may_drop);
+        self.enter(0).map(drop)
     }
 
     /// Starts a value with parts, and chooses the parts that it gets.

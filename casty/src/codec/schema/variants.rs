@@ -2,8 +2,9 @@
 //!
 //! Decoding the value would not tell: an enum with `#[serde(other)]` takes each unknown variant for that one.
 
-use super::compare::{pairs_of_enums, share_a_name};
+use super::compare::{pairs_of, share_a_name};
 use super::{Kind, Schema, Slot};
+use crate::codec::added::tail::{self, FieldRecord, Records};
 use crate::codec::plain::Cursor;
 
 /// A walk gives up after this many parts for each byte. Only a long list of parts without bytes has more.
@@ -33,7 +34,11 @@ impl NewVariants {
         let mut names = Vec::new();
         let mut described = Vec::new();
         let mut has_tagged = false;
-        for (ours, theirs, is_described) in pairs_of_enums(&known, &written) {
+        for (ours, theirs, is_described) in pairs_of(&known, &written) {
+            let (ours, theirs) = (&known.nodes[ours], &written.nodes[theirs]);
+            if ours.kind != Kind::Enum && ours.tags.is_none() {
+                continue;
+            }
             if ours.tags.is_some() && ours.tags < theirs.tags {
                 has_tagged = true;
                 names.push("_ of an enum with tag".to_owned());
@@ -63,25 +68,71 @@ impl NewVariants {
 
     /// Returns whether a value has one of the variants, except those of an enum with `tag`. In doubt, it has.
     pub(crate) fn occur_in(&self, value: &[u8]) -> bool {
-        self.pass(Cursor(value)).is_none()
+        self.pass_whole(value).is_none()
     }
 
-    /// Passes over a whole value of the known type. It does not recurse, because stored values may be nested to any depth.
-    fn pass(&self, mut bytes: Cursor<'_>) -> Option<()> {
+    /// Passes over a value of the known type, and over those of its added fields that the type has.
+    fn pass_whole(&self, value: &[u8]) -> Option<()> {
+        let (body, records) = tail::split(value).unwrap_or((value, Records::default()));
+        let mut bytes = Cursor(value);
+        let mut fields = self.pass(0, &mut bytes, records)?;
+        if bytes.0.is_empty() {
+            // The value has no tail, even if its last bytes look like one.
+            return Some(());
+        }
+        (body.len() + bytes.0.len() == value.len()).then_some(())?;
+
+        while let Some((slot, record)) = fields.pop() {
+            let mut bytes = Cursor(record.body);
+            fields.extend(self.pass(slot, &mut bytes, record.records)?);
+            bytes.0.is_empty().then_some(())?;
+        }
+        Some(())
+    }
+
+    /// Passes over a body, and returns the records of its known added fields, each with the slot of its type. It does not recurse,
+    /// because stored values may be nested to any depth.
+    fn pass<'a>(
+        &self,
+        slot: Slot,
+        bytes: &mut Cursor<'_>,
+        records: Records<'a>,
+    ) -> Option<Vec<(Slot, FieldRecord<'a>)>> {
         let mut parts_left = (bytes.0.len() + 1).saturating_mul(PARTS_PER_BYTE);
-        let mut open = vec![Step::Value(0)];
+        let mut open = vec![Step::Value(slot)];
+        let mut records = records.peekable();
+        let mut fields = Vec::new();
+        let mut structs = 0;
         while let Some(step) = open.pop() {
             parts_left = parts_left.checked_sub(1)?;
             match step {
-                Step::Value(slot) => open.extend(self.pass_head(slot, &mut bytes)?),
+                Step::Value(slot) => {
+                    if matches!(self.known.nodes[slot].kind, Kind::Struct | Kind::UnitStruct) {
+                        open.push(Step::EndOfStruct(slot));
+                    }
+                    open.extend(self.pass_head(slot, bytes)?);
+                }
                 Step::Parts { times: 0, .. } => {}
                 Step::Parts { of, times } => {
                     open.push(Step::Parts { of, times: times - 1 });
                     open.extend(self.known.nodes[of].parts.iter().rev().map(|part| Step::Value(part.slot)));
                 }
+                Step::EndOfStruct(slot) => {
+                    while let Some(record) = records.next_if(|record| record.place.0 == structs) {
+                        fields.extend(self.added_type(slot, record.place.1).map(|slot| (slot, record)));
+                    }
+                    structs += 1;
+                }
             }
         }
-        bytes.0.is_empty().then_some(())
+        Some(fields)
+    }
+
+    /// Returns the type of a struct's added field at this position, if the known type has that field.
+    fn added_type(&self, owner: Slot, position: u32) -> Option<Slot> {
+        let fields = self.known.nodes[owner].parts.iter().map(|part| &self.known.nodes[part.slot]);
+        let added = fields.filter(|field| field.kind == Kind::Added).nth(position as usize)?;
+        Some(added.parts.first()?.slot)
     }
 
     /// Passes over the bytes that a value has before its parts. Returns the step for these, if it has any.
@@ -93,7 +144,7 @@ impl NewVariants {
             Kind::Enum => return Some(Some(Step::Value(node.parts.get(bytes.number::<usize>()?)?.slot))),
             Kind::Option | Kind::Seq | Kind::Map => return parts(bytes.number()?),
             Kind::Tuple | Kind::TupleStruct | Kind::Newtype | Kind::Struct => return parts(1),
-            Kind::Unit | Kind::UnitStruct => 0,
+            Kind::Unit | Kind::UnitStruct | Kind::Added => 0,
             Kind::Bool | Kind::U8 | Kind::I8 => 1,
             Kind::F32 => 4,
             Kind::F64 => 8,
@@ -121,6 +172,7 @@ enum Step {
         of: Slot,
         times: u64,
     },
+    EndOfStruct(Slot),
 }
 
 /// Returns a text as CBOR, from the last byte of its length on.

@@ -47,7 +47,11 @@ impl Shape {
 
     /// Returns the shape of a type whose reader is not known.
     pub(super) fn unknown() -> Self {
-        Self(Parts { schema: Schema::unknown(), summary: Tracer::trace::<()>, read_back: |_, _| Ok((0, false)) })
+        let read_back: ReadBack = |decoder, _| {
+            decoder.skip_rest();
+            Ok(false)
+        };
+        Self(Parts { schema: Schema::unknown(), summary: Tracer::trace::<()>, read_back })
     }
 
     /// Returns a short identifier of the summary. It is the same in every process and build.

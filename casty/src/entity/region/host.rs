@@ -22,7 +22,7 @@ use crate::entity::table::{Row, RowName};
 use crate::entity::tracer::{Tracer, log_span};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
-use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
+use crate::ledger::{Action, Space, StoredMessage, StoredReminder, millis, unpack};
 use crate::ledger::{FlowOf, GroupView, NoTable, Refusal};
 use crate::ledger::{Rows, RunEvent, Skipped};
 use crate::raft::Group;
@@ -92,10 +92,10 @@ impl Surroundings for OnNode {
         able
     }
 
-    fn message_of(&self, reminder: &RowName) -> Option<u32> {
+    fn message_of(&self, reminder: &RowName) -> Option<StoredMessage> {
         let stored: StoredReminder = unpack(&self.parts.state.entity_row(reminder).ok()??.content).ok()?;
         match stored.action {
-            Action::Handle(message) => Some(message.tag()),
+            Action::Handle(message) => Some(message),
             Action::Post(_) | Action::Delete => None,
         }
     }

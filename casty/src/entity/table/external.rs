@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::{Record, Recorded, Row, SessionTable};
 use crate::base::{BoxError, NodeKey, RequestId, SessionId};
-use crate::codec::{decode_prefix, encode_into};
+use crate::codec::decode_prefix;
+use crate::codec::own::encode_into;
 
 /// The format of an encoded row, in its first byte. A changed format gets another number.
 const FORMAT: u8 = 1;

@@ -21,8 +21,9 @@ use super::mirrors::MirrorStep;
 use super::{Move, RowName};
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
+use crate::codec::own::encode_into;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
-use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
+use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix};
 use crate::ledger::{Number, Operation, Space};
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.

@@ -11,7 +11,8 @@ use super::indexes::CompleteIndexes;
 use super::mirrors::Mirrors;
 use super::{GroupState, SessionTable, dedup};
 use crate::base::{BUCKETS, BoxError};
-use crate::codec::{decode, decode_prefix, encode};
+use crate::codec::own::encode;
+use crate::codec::{decode, decode_prefix};
 use crate::storage::StagedRows;
 
 /// The kind of the section with the handled posts.

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Declared, EntityTypes, Support};
-use crate::base::{CollectTree, NodeKey, SmallMap};
+use crate::actor::registration::MessageOf;
+use crate::base::{CollectTree, NodeKey, SmallMap, stable_hash_parts};
+use crate::codec::{Format, may_have_tail};
 use crate::entity::programs::{ActorOutline, Outline};
 
 /// The versions that an entity type has had.
@@ -99,6 +101,16 @@ impl EntityTypes {
         })
     }
 
+    /// Returns the tag that a program announces if it has more added fields in a message than this one, provided that `body` has such a field.
+    pub(crate) fn lacked_field(&self, entity_type: u32, tag: u32, body: &[u8]) -> Option<u32> {
+        if !may_have_tail(body) {
+            return None;
+        }
+        let actor = self.actor(&self.declared.read().get(&entity_type)?.declaration.actor.clone())?;
+        let format = Format::of(actor.messages.iter().find(|message| message.tag == tag)?.shape);
+        format.lacks_field_in(body).then(|| tag_with_fields(tag, format.shape().schema().protected_fields() + 1))
+    }
+
     /// Returns what this node can run.
     pub(crate) fn outline(&self) -> Outline {
         let mut outline = Outline::default();
@@ -112,7 +124,7 @@ impl EntityTypes {
                 let place = *places.entry(actor.name).or_insert_with(|| {
                     outline.actors.push(ActorOutline {
                         version: run.layout().map_or(1, |layout| layout.version),
-                        messages: actor.messages.iter().map(|message| message.tag).collect_tree(),
+                        messages: actor.messages.iter().flat_map(announced_tags).collect_tree(),
                     });
                     outline.actors.len() as u32 - 1
                 });
@@ -121,4 +133,15 @@ impl EntityTypes {
         }
         outline
     }
+}
+
+/// Returns the tag of a message, and another one for each of its added fields that an earlier program must not drop. So a program with
+/// more of them has more handlers, as far as the choice of leaders is concerned.
+fn announced_tags(message: &MessageOf) -> impl Iterator<Item = u32> {
+    let fields = Format::of(message.shape).shape().schema().protected_fields();
+    std::iter::once(message.tag).chain((1..=fields).map(|count| tag_with_fields(message.tag, count)))
+}
+
+fn tag_with_fields(tag: u32, fields: usize) -> u32 {
+    stable_hash_parts(&[b"added fields", &tag.to_le_bytes(), &(fields as u64).to_le_bytes()]) as u32
 }

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::runs::{RunKey, shortened};
 use crate::base::EntityId;
-use crate::codec::{DecodeError, decode_prefix, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{DecodeError, decode_prefix};
 use crate::ledger::{InvocationId, StoredMessage};
 
 /// Precedes the wire name in a call. No wire name has a space.

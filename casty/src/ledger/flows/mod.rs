@@ -240,7 +240,9 @@ impl Ledger {
             let format = Format::of(message.shape);
             let stored = &run.message.schema;
             stored == format.schema()
-                || format.reads_value(stored) && !format.lacks_variant_in(stored, &run.message.body)
+                || format.reads_value(stored)
+                    && !format.lacks_variant_in(stored, &run.message.body)
+                    && !format.lacks_field_in(&run.message.body)
         };
         if !self.handlers.with_tag(tag).is_some_and(is_readable) {
             self.handlers.tag_of(&run.message)?;

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::StepAddress;
 use super::runs::Course;
 use crate::base::{EntityId, Level, label, line};
+use crate::codec::own::encode_into;
 use crate::codec::plain::{Cursor, put_bytes};
-use crate::codec::{DecodeError, decode, decode_prefix, encode_into, encode_transient};
+use crate::codec::{DecodeError, decode, decode_prefix, encode_transient};
 use crate::ledger::rows::{RUNNING, WATCHED};
 use crate::ledger::{Action, Address, InvocationId, Operation, Space, StoredMessage, StoredReminder};
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{entry_name, map_name};
-use crate::base::{BoxError, RangeScan, stable_hash_parts};
+use crate::base::{BoxError, RangeScan, RequestId, stable_hash_parts};
 use crate::ledger::overlay::Overlay;
 use crate::ledger::{GroupView, NoTable, Owner, Space};
 use crate::state::StoredEntries;
@@ -56,6 +56,10 @@ impl StoredEntries for Entries {
 
     fn has_moved(&self) -> bool {
         matches!(self.group.rows(), Err(NoTable::NotLeading))
+    }
+
+    fn running_handler(&self) -> Option<RequestId> {
+        Some(self.owner.request())
     }
 
     fn owner_hash(&self) -> u64 {

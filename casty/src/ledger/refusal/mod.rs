@@ -56,6 +56,9 @@ pub(crate) enum Refusal {
     /// A stored message, or a value of a run.
     #[error("a stored value has a variant that this program lacks; deploy the program with that variant again")]
     NewVariant,
+    /// The same values.
+    #[error("a stored value has an added field that this program lacks; deploy the program with that field again")]
+    AddedField,
     #[error(
         "cannot run `{entity}`: it uses a variant that version {version} has added, and its node has an older one; deploy version {version}"
     )]

@@ -13,7 +13,7 @@ use super::envelope::{Envelope, Relayed};
 use super::news::News;
 use super::{may_pass, outbox};
 use crate::base::{Level, NodeKey, SharedSort, StableMap, line};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::net::limits::{CLIENT_BYTES_MAX, CLIENTS_KNOWN_MAX, CLIENTS_MAX};
 use crate::net::transport::{Links, Order, Outbox};
 use crate::net::wire::{Access, Kind, Reason};

@@ -9,7 +9,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::base::{NodeId, StableMap};
-use crate::codec::{DecodeError, EncodeError, decode, encode};
+use crate::codec::own::encode;
+use crate::codec::{DecodeError, EncodeError, decode};
 use crate::net::limits::KNOWN_NODES_MAX;
 use crate::net::wire::Member;
 

@@ -8,7 +8,8 @@ use serde::Serialize;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 use crate::net::Stream;
 use crate::net::trust::{HandshakeStream, Trust};
 use crate::net::wire::{

@@ -120,7 +120,7 @@ impl Proposals {
 
 /// Writes a command to the log of the meta group, and returns the verdict.
 async fn write(group: &Group, command: &Command) -> Option<Verdict> {
-    let command = crate::codec::encode(command).ok()?;
+    let command = crate::codec::own::encode(command).ok()?;
     let output = group.write(command.into()).await.ok()?;
     crate::codec::decode(&output).ok()
 }

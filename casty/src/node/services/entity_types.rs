@@ -11,12 +11,12 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::actor::Actor;
 use crate::base::{GroupId, Level, NodeKey, label, line};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::entity::EntityTypes;
 use crate::entity::MAP_BYTES_MAX;
 use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
-    check_flows, warn_of_types,
+    added_field_of, check_flows, warn_of_types,
 };
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::cluster::proposals::Proposals;
@@ -232,6 +232,22 @@ impl StartType {
     }
 }
 
+/// Why a type cannot use a feature of some level.
+#[derive(Debug, thiserror::Error)]
+enum LevelNotReached {
+    #[error(
+        "the cluster has no leader; check that a majority of its nodes runs, and that `election_timeout` is at least three times \
+         the round trip between them"
+    )]
+    NoLeader,
+    #[error(
+        "the cluster has not risen to the level of casty {}, or cannot be reached; upgrade all nodes first, and see \
+         `NodeConfig::level_after` and `level_max`",
+        .0.release
+    )]
+    Below(Level),
+}
+
 /// Declares the entity types of this node's program in the cluster.
 pub(crate) struct Declarations {
     core: Arc<Core>,
@@ -276,6 +292,11 @@ impl Declarations {
             }
             if self.entity_types.runner(ours).is_some_and(|run| !run.declared().is_empty()) {
                 self.check_data(ours, options).await?;
+            }
+            if let Some(field) = self.entity_types.actor(&ours.actor).and_then(added_field_of) {
+                let name = ours.name.clone();
+                let below = |why: LevelNotReached| EntityTypeError::AddedField { name, field, why: why.to_string() };
+                self.await_level(Level::ADDED_FIELDS).await.map_err(below)?;
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
@@ -335,23 +356,22 @@ impl Declarations {
             let most = DISK_MAP_BYTES_MAX >> 20;
             return refused(&format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
         }
+        self.await_level(Level::DATA).await.or_else(|why| refused(&why.to_string()))
+    }
+
+    /// Waits a short time for the cluster to have a level.
+    async fn await_level(&self, level: u16) -> Result<(), LevelNotReached> {
         let has_level = async {
             self.upgrades.first_rise().await;
             // A node that has just started learns the level from its replica of the meta group.
             let is_enough =
-                |topology: &Option<Arc<Topology>>| topology.as_ref().is_some_and(|it| it.level().number >= Level::DATA);
+                |topology: &Option<Arc<Topology>>| topology.as_ref().is_some_and(|it| it.level().number >= level);
             self.core.watch_topology().wait_for(is_enough).await.is_ok()
         };
         match timeout(LEVEL_WAIT_MAX, has_level).await {
             Ok(true) => Ok(()),
-            _ if self.core.router().leader(GroupId::META).is_none() => refused(
-                "the cluster has no leader; check that a majority of its nodes runs, and that `election_timeout` is at \
-                     least three times the round trip between them",
-            ),
-            _ => refused(
-                "the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
-                      `NodeConfig::level_after` and `level_max`",
-            ),
+            _ if self.core.router().leader(GroupId::META).is_none() => Err(LevelNotReached::NoLeader),
+            _ => Err(LevelNotReached::Below(Level::of(level))),
         }
     }
 

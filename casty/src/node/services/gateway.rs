@@ -321,7 +321,7 @@ impl Gateway {
     }
 
     fn send_to_client(&self, client: NodeKey, message: &GatewayMessage) {
-        let encoded = crate::codec::encode(message).unwrap_or_default();
+        let encoded = crate::codec::own::encode(message).unwrap_or_default();
         if !self.core.links().send(client, Lane::Bulk, Kind::DESK, &mut |out| out.extend_from_slice(&encoded)) {
             // The client would use outdated leaders, or wait for an answer that never comes.
             self.core.links().disconnect(client);

@@ -51,7 +51,7 @@ pub(super) fn deserialize<'de, T: HasLayout, D: Deserializer<'de>>(deserializer:
 }
 
 pub(super) fn encode<T: HasLayout>(value: &T) -> io::Result<Bytes> {
-    Ok(codec::encode(&value.to_layout()).map_err(io::Error::other)?.into())
+    Ok(codec::own::encode(&value.to_layout()).map_err(io::Error::other)?.into())
 }
 
 pub(super) fn decode<T: HasLayout>(bytes: &[u8]) -> io::Result<T> {

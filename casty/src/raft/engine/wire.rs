@@ -145,7 +145,7 @@ impl Chunk {
 
     fn hash(&self) -> u64 {
         // A chunk that cannot be encoded is not sent, so its hash does not matter.
-        let header = codec::encode(&(self.transfer, self.vote.to_layout(), self.meta.to_layout(), self.number))
+        let header = codec::own::encode(&(self.transfer, self.vote.to_layout(), self.meta.to_layout(), self.number))
             .unwrap_or_default();
         match &self.part {
             Part::Head(bytes) => stable_hash_parts(&[b"head", &header, bytes]),
@@ -162,7 +162,7 @@ impl Envelope {
     /// that the frame is missing.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let before = out.len();
-        if let Err(why) = codec::encode_into(self, out) {
+        if let Err(why) = codec::own::encode_into(self, out) {
             out.truncate(before);
             tracing::error!(
                 target: "casty::raft::engine::wire",

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use super::raw::{RawRange, Saved};
 use super::{Convert, Map, RawMap};
 use crate::base::{Direction, Span};
-use crate::codec::{DecodeError, Shape, decode_stored};
+use crate::codec::{DecodeError, Shape, decode_to_convert};
 use crate::state::visit::VisitFields;
 use crate::state::{OldState, ShowFields, SortKey, StateError, split_name};
 
@@ -126,11 +126,12 @@ fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateErr
     }
     let earlier = Some(state.version()).filter(|_| !state.is_current());
     let mut map = RawMap::restored(state.__load::<Saved>(name)?, earlier);
+    map.program = state.own_version();
     map.watch_variants(split_name(name).0);
     Ok(Some(map))
 }
 
 /// Decodes a value of an earlier version, and converts it. Generated code calls this function.
 pub fn convert_entry<O: DeserializeOwned, V>(bytes: &[u8], convert: fn(O) -> V) -> Option<Result<V, DecodeError>> {
-    Some(decode_stored(bytes).map(convert))
+    Some(decode_to_convert(bytes).map(convert))
 }

@@ -1,6 +1,7 @@
 //! A persistent field whose entries stay in the table of their entity's group.
 
 mod cursor;
+mod extended;
 mod fail;
 mod field;
 mod page;
@@ -18,6 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use self::cursor::{Cursor, ParseCursorError};
+use self::extended::ExtendedEntry;
 use self::fail::fail;
 pub(crate) use self::field::InMap;
 #[cfg(feature = "cluster")]
@@ -28,8 +30,8 @@ pub(crate) use self::page::Step;
 pub use self::raw::RawMap;
 pub(super) use self::raw::split_entry;
 pub(crate) use self::raw::{
-    Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, entry_in, headers_in, maps_in, value_bytes, with_entries,
-    with_highest_of,
+    Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, entry_in, has_newer_entries, headers_in, maps_in,
+    value_bytes, with_entries, with_highest_of,
 };
 use self::raw::{PRESENT, RawRange};
 #[cfg(feature = "export")]
@@ -37,7 +39,7 @@ pub(crate) use self::raw::{empty_map, entry_of_value, value_in};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
 use super::{AsKey, NewerEntry, Prefixed, SortKey};
 use crate::base::{Direction, Span};
-use crate::codec::{DecodeError, EncodeError, Use, decode_stored, encode_checked};
+use crate::codec::{DecodeError, EncodeError, Shape, Use, decode_stored, encode_checked};
 
 /// Reads a value that an earlier version has written, if that version has a function for it.
 type Convert<V> = fn(u32, &[u8]) -> Option<Result<V, DecodeError>>;
@@ -121,7 +123,10 @@ impl<K, V> Map<K, V> {
 impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
     /// Returns the value of a key.
     pub fn get(&self, key: impl AsKey<K>) -> Option<V> {
-        self.raw.get(&bytes_of(&key)).map(|entry| self.value_of(&entry))
+        let key = bytes_of(&key);
+        let entry = self.raw.get(&key)?;
+        self.raw.note_read(&key, &entry);
+        Some(self.value_of(&entry))
     }
 
     /// Returns whether the map has a key, without decoding its value.
@@ -130,11 +135,17 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
     }
 
     /// Sets the value of a key, and returns the one that it had.
+    ///
+    /// If the handler has read the entry before, this counts as a change in place. So after a rollback, the entry keeps the
+    /// [added fields](crate::guide::deploys#a-field-inside-a-type) that this program lacks. Remove the entry first if the new value is unrelated.
     pub fn insert(&mut self, key: impl AsKey<K>, value: V) -> Option<V> {
         let key = bytes_of(&key);
         let old = self.raw.get(&key);
         let before = old.as_ref().map(|entry| self.value_of(entry));
-        self.raw.set(key, old.as_ref(), Some(entry_of(&value)));
+
+        let newer = old.as_ref().and_then(|old| self.raw.newer_if_read(&key, old, Shape::of_written::<V>));
+        let entry = keeping(newer.and_then(|newer| Some((newer, entry_of(before.as_ref()?)))), entry_of(&value));
+        self.raw.set(key, old.as_ref(), Some(entry));
         before
     }
 
@@ -143,8 +154,11 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
         let key = bytes_of(&key);
         let old = self.raw.get(&key)?;
         let mut value = self.value_of(&old);
+        let newer =
+            ExtendedEntry::of(&old, self.raw.program, Shape::of_written::<V>).map(|newer| (newer, entry_of(&value)));
+
         let result = change(&mut value);
-        self.raw.set(key, Some(&old), Some(entry_of(&value)));
+        self.raw.set(key, Some(&old), Some(keeping(newer, entry_of(&value))));
         Some(result)
     }
 
@@ -199,6 +213,7 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
 
     fn pair_of(&self, key: &[u8], entry: &[u8]) -> (K, V) {
         self.raw.check_variants(Some(key), entry);
+        self.raw.note_read(key, entry);
         let key = key_of(key).unwrap_or_else(|| fail("decode a key", &"its type has changed"));
         (key, self.known_value_of(entry))
     }
@@ -253,6 +268,12 @@ fn entry_of<V: Serialize + DeserializeOwned>(value: &V) -> Bytes {
     encode_entry(value).unwrap_or_else(|error| fail("store a value", &error))
 }
 
+/// Returns the entry to store for a changed one. If the stored entry has unknown fields, `newer` has it, and its encoding before the change.
+fn keeping(newer: Option<(ExtendedEntry, Bytes)>, changed: Bytes) -> Bytes {
+    let Some((newer, before)) = newer else { return changed };
+    newer.written_back(&before, &changed)
+}
+
 /// Encodes a value as an entry of the running program.
 pub(crate) fn encode_entry<V: Serialize + DeserializeOwned>(value: &V) -> Result<Bytes, EncodeError> {
     let mut entry = vec![PRESENT as u8];
@@ -277,6 +298,8 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
         let version = if version == PRESENT { PRESENT } else { version.max(self.raw.header.since) };
         match self.convert.and_then(|convert| convert(version, value)) {
             Some(converted) => crate::codec::encode(&converted.ok()?).ok(),
+            // It may have added fields that this program lacks.
+            None if crate::codec::may_have_tail(value) => crate::codec::encode(&decode_stored::<V>(value).ok()?).ok(),
             None => Some(value.to_vec()),
         }
     }

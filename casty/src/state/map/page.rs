@@ -110,6 +110,7 @@ impl Page<Bytes> {
                 extent.next = number(&key);
                 break;
             }
+            map.note_read(&key, &entry);
             bytes += key.len() + entry.len();
             let key = number(&key);
             entries.push((key, entry));

@@ -9,11 +9,14 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::extended::{ExtendedEntry, ReadKeys};
 use super::fail::fail;
-use crate::base::{BoxError, CollectTree, Direction, Page, RangeScan, Span, stable_hash_parts};
+use crate::base::{BoxError, CollectTree, Direction, Page, RangeScan, RequestId, Span, stable_hash_parts};
+use crate::codec::decode;
 use crate::codec::fields::StateBytes;
+use crate::codec::own::encode;
 use crate::codec::plain::{Cursor, put_number};
-use crate::codec::{decode, encode};
+use crate::state::Layout;
 use crate::state::declared::VALUES;
 use crate::state::new_entries::{NewEntries, NewEntriesOfMap, NewerEntry};
 
@@ -39,6 +42,11 @@ pub(crate) trait StoredEntries: Send + Sync {
     /// Returns whether the entries cannot be read because another node now runs the entity.
     fn has_moved(&self) -> bool {
         false
+    }
+
+    /// Returns the request, hook or timer whose handler runs.
+    fn running_handler(&self) -> Option<RequestId> {
+        None
     }
 
     /// Returns a hash of the entity and its cluster, which a restore or a loss of committed entries changes.
@@ -115,6 +123,9 @@ pub struct RawMap {
     filled: Mutex<Span>,
     /// Set if a newer version may have stored entries with variants that this program lacks.
     new_entries: Option<Box<NewEntriesOfMap>>,
+    /// The version of the program that has loaded the map. A new map has no entries of other versions.
+    pub(super) program: u32,
+    pub(super) read: Mutex<Option<Box<ReadKeys>>>,
 }
 
 /// Returns the version that has written an entry, and its value.
@@ -174,16 +185,32 @@ pub(crate) fn with_highest_of(field: &[u8], earlier: Header) -> Result<Vec<u8>, 
     Ok(encode(&(header, entries))?)
 }
 
-/// Returns the encoded field of a map after these entries are set or removed. This panics if the stored entries cannot be read.
+/// Returns whether the map with this stored name and encoded field has entries with added fields that `layout` lacks. This panics if the
+/// stored entries cannot be read.
+pub(crate) fn has_newer_entries(layout: &Layout, name: &str, field: &[u8]) -> Result<bool, BoxError> {
+    let values = layout.field(name).ok_or("its state lacks a map")?.shape;
+    Ok(RawMap::restored(decode(field)?, None).has_newer_entries(layout.version, values))
+}
+
+/// Returns the encoded field of a map after these entries are set or removed. A changed entry keeps the added fields that `layout` lacks.
+/// This panics if the stored entries cannot be read.
 pub(crate) fn with_entries(
+    layout: &Layout,
+    name: &str,
     field: &[u8],
     entries: impl Iterator<Item = (Vec<u8>, Option<Bytes>)>,
 ) -> Result<Vec<u8>, BoxError> {
+    let values = layout.field(name).ok_or("its state lacks a map")?.shape;
     let mut map = RawMap::restored(decode(field)?, None);
     let highest = map.header.highest.clone();
     let mut changes_history = false;
-    for (key, entry) in entries {
+    for (key, mut entry) in entries {
         let old = map.get(&key);
+        if let Some(changed) = &mut entry
+            && let Some(newer) = old.as_ref().and_then(|old| ExtendedEntry::of(old, layout.version, values))
+        {
+            *changed = newer.changed_to(changed).map_err(|why| format!("cannot change an entry: {why}"))?;
+        }
         changes_history |= entry.is_some() && Some(&key) <= highest.as_ref();
         map.set(key, old.as_ref(), entry);
     }
@@ -215,7 +242,7 @@ impl RawMap {
         let version = earlier.unwrap_or(PRESENT);
         let own = own.into_iter().map(|(key, entry)| (key, entry.map(|entry| stamp(entry, version)))).collect_tree();
         let stored = RESTORED.with_borrow(|restored| header.id.and(restored.as_ref()).map(|it| it.entries.clone()));
-        Self { header, own, stored, filled: Mutex::default(), new_entries: None }
+        Self { header, own, stored, ..Self::default() }
     }
 
     /// Lets a restored map with this name check its entries for new variants.
@@ -305,6 +332,10 @@ impl RawMap {
             *entry = entry.take().map(|entry| stamp(entry, version));
         }
         changes
+    }
+
+    pub(super) fn running_handler(&self) -> Option<RequestId> {
+        self.stored.as_ref()?.running_handler()
     }
 
     fn stored(&self) -> Option<(u64, &dyn StoredEntries)> {

@@ -7,11 +7,12 @@ use std::ops::Range;
 use serde::Serialize;
 
 use super::recorded::{RecordError, RecordLimits};
-use super::{FieldOf, Layout, RawMap};
+use super::{FieldOf, Layout, RawMap, split_name};
 use crate::base::CollectTree;
 use crate::codec::edits::{Edit, PATCHED_FROM, encode_edits};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
-use crate::codec::{Doubt, EncodeError, Format, Use, encode_into};
+use crate::codec::own::encode_into;
+use crate::codec::{Doubt, EncodeError, Format, UnknownFields, Use};
 
 /// The largest buffer that a thread keeps for encoding fields, in bytes. The largest state fits.
 const SPARE_BYTES: usize = 4 << 20;
@@ -29,6 +30,8 @@ pub(crate) struct Captured {
     /// Whether the next record must hold all fields, because nothing is stored yet or the stored state has another
     /// layout.
     all_fields_due: bool,
+    /// Whether the stored row had unknown added fields when it was loaded.
+    has_unknown_fields: bool,
 }
 
 /// A captured field.
@@ -41,6 +44,8 @@ struct Field {
     /// Whether exactly these bytes are stored, so that a record may patch them. A loaded value can have other ones: a hash map
     /// has another order each time.
     is_stored: bool,
+    /// The added fields that the stored value has, and this program lacks. `value` doesn't have them.
+    unknown: Option<Box<UnknownFields>>,
 }
 
 /// A field that differs from the captured one.
@@ -155,7 +160,12 @@ impl Saver<'_> {
 impl Captured {
     /// Creates an empty capture.
     pub(super) fn new(layout: &'static Layout) -> Self {
-        Self { layout, fields: Vec::with_capacity(layout.fields.len()), all_fields_due: true }
+        Self {
+            layout,
+            fields: Vec::with_capacity(layout.fields.len()),
+            all_fields_due: true,
+            has_unknown_fields: false,
+        }
     }
 
     /// Returns an error if a captured field would not read back.
@@ -201,6 +211,9 @@ impl Captured {
             return Ok(Some(self.whole_record()?));
         }
         changed.fields.sort_unstable_by_key(|field| field.name);
+        if self.has_unknown_fields {
+            return self.next_record_with_unknown(&mut changed).map(Some);
+        }
         let edits = changed.fields.iter().map(|field| {
             let stored =
                 self.fields.get(field.index).filter(|old| limits.may_patch && old.is_stored && old.name == field.name);
@@ -209,6 +222,67 @@ impl Captured {
         let change = encode_edits(edits, |position, range| _ = changed.fields[position].patched.set(range));
         self.apply(&mut changed, true);
         Ok(Some(change))
+    }
+
+    /// Returns a record that replaces the changed fields, and keeps the added fields that this program lacks in them.
+    #[cold]
+    fn next_record_with_unknown(&mut self, changed: &mut ChangedFields) -> Result<Vec<u8>, RecordError> {
+        let mut values = Vec::new();
+        for field in &changed.fields {
+            let value = changed.value(field);
+            values.push(match self.fields.get(field.index).and_then(|old| old.unknown.as_deref()) {
+                Some(unknown) => {
+                    unknown.carry_into(value).map_err(|source| RecordError::Protected { field: field.name, source })?
+                }
+                None => value.to_vec(),
+            });
+        }
+
+        let edits =
+            changed.fields.iter().zip(&values).map(|(field, value)| Edit { name: field.name, value, stored: None });
+        let change = encode_edits(edits, |_, _| {});
+
+        for (field, value) in changed.fields.iter().zip(&values) {
+            if let Some(old) = self.fields.get_mut(field.index) {
+                // Fields with `may_drop` may be gone now, and so may whole structs.
+                old.unknown = old.unknown.take().and_then(|unknown| unknown.remaining_in(value)).map(Box::new);
+            }
+        }
+        self.apply(changed, false);
+        Ok(change)
+    }
+
+    /// Notes the added fields that this program lacks in `state`, which a newer version has stored.
+    pub(super) fn find_unknown_fields(&mut self, state: &[u8]) {
+        let Ok(stored) = StateBytes::decode(state) else { return };
+        for field in &mut self.fields {
+            let (Some(declared), Some(value)) = (self.layout.field(field.name), stored.fields.get(field.name)) else {
+                continue;
+            };
+            // The shape of a map is that of its values.
+            if split_name(field.name).1.is_empty() {
+                field.unknown = UnknownFields::of(Format::of(declared.shape), value).map(Box::new);
+                self.has_unknown_fields |= field.unknown.is_some();
+            }
+        }
+    }
+
+    /// Captures the fields again that have unknown added fields, after they were restored from the captured ones. A restored hash table has
+    /// another order, and must not pass for a change.
+    pub(super) fn note_restored(&mut self, save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>) {
+        if !self.has_unknown_fields {
+            return;
+        }
+        let mut changed = ChangedFields::new();
+        if save(&mut self.saver(&mut changed)).is_ok() {
+            changed.fields.retain(|field| self.fields.get(field.index).is_some_and(|old| old.unknown.is_some()));
+            self.apply(&mut changed, false);
+        }
+    }
+
+    /// Returns the bytes of the unknown added fields that each record keeps.
+    pub(super) fn unknown_bytes(&self) -> usize {
+        self.fields.iter().filter_map(|field| field.unknown.as_deref()).map(UnknownFields::bytes).sum()
     }
 
     /// Returns whether the fields that `save` saves differ from the captured ones, or cannot be saved.

@@ -12,7 +12,8 @@ use tokio::time::timeout;
 use super::content::Item;
 use super::name::{Head, Name, Place};
 use super::{ArchiveError, ArchiveKey, seal};
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 
 /// How many objects are fetched at a time. Most points are small, so a restore would mostly wait for round trips.
 const FETCHED_OBJECTS_MAX: usize = 8;

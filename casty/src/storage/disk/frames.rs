@@ -13,7 +13,8 @@ use super::changes::kind_of;
 use super::tables::payload_of;
 use super::work::Work;
 use crate::base::{GroupId, stable_hash_parts};
-use crate::codec::{decode, encode_into};
+use crate::codec::decode;
+use crate::codec::own::encode_into;
 use crate::storage::{LogEntry, LogPosition, Vote};
 
 /// The name of the journal in the folder of the node.

@@ -59,7 +59,8 @@ fn state_after<A: Persistent + FromId>(id: &EntityId, writes: &[Replacement]) ->
             let field = state.fields.iter().find(|(name, _)| split_name(name).0 == map.name);
             let (name, field) = field.ok_or("the state lacks a map")?;
             let entries = write.entries.iter().filter(|(of, ..)| *of == position);
-            maps.push((*name, with_entries(field, entries.map(|(_, key, entry)| (key.clone(), Some(entry.clone()))))?));
+            let entries = entries.map(|(_, key, entry)| (key.clone(), Some(entry.clone())));
+            maps.push((*name, with_entries(A::LAYOUT, name, field, entries)?));
         }
         for (name, field) in &maps {
             state.fields.insert(name, field);

@@ -35,7 +35,7 @@ pub(super) fn check_round_trip<T>(
 
 /// Encodes a value of an internal type, which always succeeds.
 pub(super) fn encoded<T: serde::Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    let encoded = crate::codec::encode(value);
+    let encoded = crate::codec::own::encode(value);
     assert!(encoded.is_ok(), "cannot encode an internal value: {encoded:?}");
     encoded.unwrap_or_default()
 }

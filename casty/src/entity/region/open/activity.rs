@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::cells::Cells;
 use super::sessions::Sessions;
 use crate::base::EntityId;
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::entity::orders::Activity;
 use crate::entity::protocol::Outcome;
 

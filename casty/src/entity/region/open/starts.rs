@@ -161,7 +161,7 @@ impl Starts {
         entry: &NewerEntry,
         ready: &mut Ready,
     ) -> bool {
-        let able = self.node.able_voters(entity_type, Lack::Version(entry.version));
+        let able = self.node.able_voters(entity_type, Lack::Version(entry.version()));
         self.leave_to(&able, now, ready)
     }
 
@@ -200,26 +200,35 @@ impl Starts {
         NoCell::Moves.outcome(accepted).or_else(|| is_urgent.then(|| Outcome::Refused(Refusal::other(why))))
     }
 
-    /// Returns whether the group moves, because another program has the handler for a request, and this one does not.
+    /// Returns whether the group moves, because another program has the handler for a request or an added field in it, and this one does not.
     #[cold]
     pub(super) fn passes_on(&mut self, now: Instant, accepted: &Accepted, ready: &mut Ready) -> bool {
         let entity_type = accepted.session.entity_type;
+        let lacked = |tag: u32, body: &[u8]| {
+            let types = self.node.types();
+            if types.programs().lacks_handler(entity_type, tag) {
+                Some(tag)
+            } else {
+                types.lacked_field(entity_type, tag, body)
+            }
+        };
         let tag = match accepted.guard(&self.opening).map(|guard| guard.map(|guard| *guard)) {
-            Ok(None) => Some(accepted.request.tag),
-            Ok(Some(Guard::Key(guard))) => Some(guard.tag),
+            Ok(None) => lacked(accepted.request.tag, &accepted.request.body),
+            Ok(Some(Guard::Key(guard))) => lacked(guard.tag, &guard.message),
             // These need no handler.
             Ok(Some(Guard::Post(guard, _))) if guard.message.is_answer() || guard.message.is_withdrawal() => None,
-            Ok(Some(Guard::Post(guard, _))) => Some(guard.message.tag()),
+            Ok(Some(Guard::Post(guard, _))) => {
+                lacked(guard.message.tag(), &guard.message.caller().map(|(_, body)| body).unwrap_or_default())
+            }
             // The result of a call is known only to this leader.
             Ok(Some(Guard::Reminder(guard))) if guard.result.is_none() => {
                 let entity = accepted.request.entity.clone();
-                self.node.message_of(&RowName { space: Space::Reminders, entity_type, entity, name: guard.name.into() })
+                let reminder = RowName { space: Space::Reminders, entity_type, entity, name: guard.name.into() };
+                self.node.message_of(&reminder).and_then(|message| lacked(message.tag(), &message.body))
             }
             Ok(Some(Guard::Reminder(_) | Guard::Rewrite | Guard::Put(_) | Guard::Cancel(_))) | Err(_) => None,
         };
-        let Some(tag) = tag.filter(|tag| self.node.types().programs().lacks_handler(entity_type, *tag)) else {
-            return false;
-        };
+        let Some(tag) = tag else { return false };
         let mut able = self.node.able_voters(entity_type, Lack::Handler(tag));
         self.obey_operator(&mut able);
         self.leave_to(&able, now, ready)

@@ -22,7 +22,7 @@ use crate::entity::table::{Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
 use crate::ledger::Guard;
-use crate::ledger::Refusal;
+use crate::ledger::{Refusal, StoredMessage};
 use crate::raft::LeaderId;
 use crate::state::Need;
 use crate::storage::EntityKey;
@@ -76,8 +76,8 @@ pub(crate) trait Surroundings: Send {
     /// Returns those of them that have announced a program with what this node lacks, in order.
     fn able_voters(&self, entity_type: u32, lack: Lack) -> Vec<NodeKey>;
 
-    /// Returns the tag of the message that a reminder's handler takes.
-    fn message_of(&self, reminder: &RowName) -> Option<u32>;
+    /// Returns the message that a reminder's handler takes.
+    fn message_of(&self, reminder: &RowName) -> Option<StoredMessage>;
 
     /// Notes an entity in a database that is stored in a newer version.
     fn meets_newer(&self, starting: &Starting, version: u32);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::marks::last_stamp;
 use super::{Cursor, Head, List, MIRRORS_MAX, Mark, Mirrors, RowRefusal, Shape, next};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::entity::table::GroupState;
 use crate::storage::StateStore;
 use crate::storage::mirror::Position;

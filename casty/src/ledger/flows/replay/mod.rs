@@ -413,6 +413,10 @@ impl Replay {
             if format.lacks_variant_in_any(&stored, values) {
                 return Err(self.failure(step, Refusal::NewVariant.into()));
             }
+            // The program with the field may replay this step again, and has to take the same path.
+            if values.iter().any(|value| format.lacks_field_in(value)) {
+                return Err(self.failure(step, Refusal::AddedField.into()));
+            }
             return Ok(());
         }
         Err(Halt::Fails(FlowFault::TypeDiffers {

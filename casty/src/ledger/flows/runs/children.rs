@@ -5,7 +5,7 @@
 use std::time::SystemTime;
 
 use super::{Cancel, CancelCause, Course, History, RunKey, RunState, STUCK_AFTER};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::ledger::flows::{Answer, Caller, Failure, RunRow, StepAddress, no_flow};
 use crate::ledger::{Address, FlowOf, Ledger, Operation, Refusal, Space, StoredMessage, Trigger, pack, unpack};
 

@@ -8,7 +8,8 @@ use super::schedule::Starter;
 use super::story::{FinishedItem, Input, Origin, StartedBy, Story};
 use super::{Cancel, CancelCause, Course, History, RunKey, StepEnd, Undo};
 use crate::base::{CallContext, TraceContext};
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 use crate::ledger::flows::{Caller, Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
 use crate::ledger::{InvocationId, StoredMessage};
 

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use self::latest::Latest;
 use crate::base::{CollectTree, NodeId, NodeKey, SharedSort, StableMap, stable_hash};
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::net::KNOWN_NODES_MAX;
 
 #[cfg(test)]

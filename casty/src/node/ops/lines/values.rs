@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::described::SelfDescribing;
-use crate::codec::{EncodeError, encode};
+use crate::codec::{EncodeError, bodies_of, encode};
 use crate::state::{SortKey, Value, bytes_of, json, masked};
 
 /// The member that has the stored bytes of a value.
@@ -86,11 +86,11 @@ pub(super) fn write_key<K: SortKey + Serialize + DeserializeOwned>(key: &K, has_
 }
 
 /// Returns whether two encodings have the same bytes. Their order may differ, as that of a `HashMap` does.
-fn is_same(bytes: &[u8], mut other: Vec<u8>) -> bool {
+fn is_same(bytes: &[u8], other: Vec<u8>) -> bool {
     if bytes == other {
         return true;
     }
-    let mut bytes = bytes.to_vec();
+    let [mut bytes, mut other] = [bytes, &other].map(|value| bodies_of(value).into_owned());
     bytes.sort_unstable();
     other.sort_unstable();
     bytes == other

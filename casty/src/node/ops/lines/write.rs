@@ -223,7 +223,7 @@ fn write_entries(
             }
             Err(Some(new)) => {
                 // The newest version can read them all.
-                *left_out = left_out.take().filter(|earlier| earlier.version >= new.version).or(Some(new));
+                *left_out = left_out.take().filter(|earlier| earlier.version() >= new.version()).or(Some(new));
                 continue;
             }
             Err(None) => return Err(Unwritten::Entity(EntityError::Entry(map))),

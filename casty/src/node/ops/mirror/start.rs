@@ -11,7 +11,8 @@ use super::program::{MirroredType, Program};
 use super::render::Mirrored;
 use super::{Mirror, MirrorError, Mirroring};
 use crate::base::{CollectTree, SharedSort, SmallMap, stable_hash};
-use crate::codec::{encode, tag};
+use crate::codec::own::encode;
+use crate::codec::tag;
 use crate::entity::table::mirrors::{MIRRORS_MAX, Shape};
 #[cfg(feature = "export")]
 use crate::node::ops::lines::JsonLines;

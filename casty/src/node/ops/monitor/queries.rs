@@ -121,7 +121,7 @@ impl Queries {
     }
 
     pub(super) fn send_query(&self, to: NodeKey, query: &Query) -> bool {
-        let encoded = crate::codec::encode(query).unwrap_or_default();
+        let encoded = crate::codec::own::encode(query).unwrap_or_default();
         self.core.links().send(to, Lane::Bulk, Kind::QUERY, &mut |out| out.extend_from_slice(&encoded))
     }
 

@@ -176,7 +176,7 @@ impl SelfRepair {
             self.monitoring.watches.damage.hear(node, why, reason.clone());
             self.monitoring.reports.outdate();
         }
-        crate::codec::encode(&RepairMessage::Answer(answer)).ok()
+        crate::codec::own::encode(&RepairMessage::Answer(answer)).ok()
     }
 
     /// Has the meta group permit the repair of a node, if the others suffice. Returns the incarnation that it replaces.

@@ -282,7 +282,8 @@ impl Recoveries {
             %group,
             "an operator continues the group with the replica of this node; acknowledged changes may be lost"
         );
-        let commands: Result<Vec<_>, _> = commands.iter().map(|it| crate::codec::encode(it).map(Into::into)).collect();
+        let commands: Result<Vec<_>, _> =
+            commands.iter().map(|it| crate::codec::own::encode(it).map(Into::into)).collect();
         let mut commands = commands?;
         // An old or empty table may still have buckets of groups that run on other nodes.
         let placed =

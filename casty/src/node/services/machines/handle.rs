@@ -9,7 +9,7 @@ use super::access::Access;
 use super::adapter::MachineCopy;
 use super::{ApplyError, StateMachine};
 use crate::base::NodeId;
-use crate::codec::{decode, encode_value};
+use crate::codec::{decode_reply, encode_value};
 use crate::raft::{GroupStatus, Leadership, RaftError};
 
 /// A handle of a replicated state machine: it reads this node's copy, and sends commands to the leader. It is cheap to clone.
@@ -34,7 +34,7 @@ impl<M: StateMachine> Replicated<M> {
         let codec = |why: String| self.access.codec_error(why);
         let command = encode_value(&command.into()).map_err(|error| codec(error.to_string()))?;
         let output = self.access.apply(command.into()).await?;
-        decode(&output).map_err(|error| codec(error.to_string()))
+        decode_reply(&output).map_err(|error| codec(error.to_string()))
     }
 
     /// Reads the current state, which includes every command that was answered before this call. The call asks the leader which

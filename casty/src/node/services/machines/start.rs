@@ -18,6 +18,7 @@ use super::adapter::{Adapter, AnyCopy};
 use super::serve::{AnyMachine, Copies};
 use super::{ReplicateError, Replicated, StateMachine};
 use crate::base::{GroupId, StableMap, deadline, label};
+use crate::codec::Shape;
 use crate::entity::allocation::Placement;
 use crate::node::cluster::meta::{Command, MACHINES_MAX, Topology, Verdict};
 use crate::node::cluster::placement::Reconciler;
@@ -54,10 +55,19 @@ impl<M: StateMachine> Replicate<M> {
 
     async fn start(self) -> Result<Replicated<M>, ReplicateError> {
         let Self { machines, name, machine, within } = self;
+        check_commands(&name, Shape::of::<M::Command>)?;
+
         let taken = ReplicateError::Taken { name: name.clone() };
         let access = machines.start(name, AnyCopy::new(machine), within).await?;
         Replicated::new(access).ok_or(taken)
     }
+}
+
+/// Rejects commands with an added field. A copy that lacks the field would apply another command than the others.
+fn check_commands(name: &str, shape: fn() -> Shape) -> Result<(), ReplicateError> {
+    let Some(field) = shape().schema().added_field() else { return Ok(()) };
+    let why = format!("its commands cannot have the added field {field}; append a variant for the new command instead");
+    Err(ReplicateError::NotStarted { name: name.to_owned(), why })
 }
 
 /// The state machines of a node.

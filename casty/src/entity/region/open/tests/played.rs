@@ -119,7 +119,7 @@ impl Surroundings for Node {
         Vec::new()
     }
 
-    fn message_of(&self, _: &RowName) -> Option<u32> {
+    fn message_of(&self, _: &RowName) -> Option<crate::ledger::StoredMessage> {
         None
     }
 

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::base::{GroupId, NodeKey};
-use crate::codec::{decode, encode};
+use crate::codec::decode;
+use crate::codec::own::encode;
 
 const DAMAGE: u16 = 1;
 const NETWORK: u16 = 2;

@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 
 use crate::base::{CollectTree, GroupId, SmallMap, line, stable_hash};
-use crate::codec::{encode, tag};
+use crate::codec::own::encode;
+use crate::codec::tag;
 use crate::entity::table::{SharedState, VersionCounts};
 use crate::entity::{EntityTypes, Versions};
 use crate::node::cluster::replicas::Replicas;

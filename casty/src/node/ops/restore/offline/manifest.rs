@@ -10,7 +10,8 @@ use bytes::Bytes;
 
 use super::recovery::RecoverError;
 use crate::base::{GroupId, Level, stable_hash};
-use crate::codec::{decode, encode_into};
+use crate::codec::decode;
+use crate::codec::own::encode_into;
 use crate::node::cluster::meta::Decisions;
 use crate::storage::{ClusterFile, OfflineFile};
 

@@ -20,7 +20,7 @@ use super::manifest::ClusterBackup;
 use crate::base::{
     CollectTree, GroupId, Level, NodeId, NodeKey, SmallMap, ThreadRng, debug_as_display, line, spawn_blocking_boxed,
 };
-use crate::codec::encode;
+use crate::codec::own::encode;
 use crate::entity::controls::{Controls, PAUSES_MAX};
 use crate::entity::table::Replay;
 use crate::net::NAME_BYTES_MAX;
