@@ -29,17 +29,16 @@ struct World {
     failures: AtomicU32,
 }
 
-#[persistent(except(calls), maps(lines))]
+#[persistent(except(calls))]
 struct Diary {
     notes: Vec<String>,
-    lines: Map<u64, u32>,
     calls: u32,
 }
 
 #[actor(name = "kit.Diary", messages = "kit.diary")]
 impl Diary {
     fn new(_: EntityId) -> Self {
-        Self { notes: Vec::new(), lines: Map::new(), calls: 0 }
+        Self { notes: Vec::new(), calls: 0 }
     }
 
     fn on_stop(&mut self, ctx: &mut Ctx<Self>) {
@@ -122,6 +121,35 @@ impl Diary {
     }
 
     #[message]
+    fn misread(&self) {
+        std::panic::resume_unwind(Box::new("no glasses"));
+    }
+
+    #[message]
+    fn calls(&self) -> u32 {
+        self.calls
+    }
+}
+
+async fn wait(time: Option<Duration>) {
+    match time {
+        Some(time) => sleep(time).await,
+        None => pending().await,
+    }
+}
+
+#[persistent(lines, maps(lines))]
+struct Scroll {
+    lines: Map<u64, u32>,
+}
+
+#[actor("scroll")]
+impl Scroll {
+    fn new(_: EntityId) -> Self {
+        Self { lines: Map::new() }
+    }
+
+    #[message]
     fn write_lines(&mut self, count: u32) {
         for line in 0..count {
             self.lines.push(line);
@@ -138,23 +166,6 @@ impl Diary {
     async fn lines_since(&self, from: u64, takes: Duration) -> Page<u32> {
         sleep(takes).await;
         self.lines.page(from, 2)
-    }
-
-    #[message]
-    fn misread(&self) {
-        std::panic::resume_unwind(Box::new("no glasses"));
-    }
-
-    #[message]
-    fn calls(&self) -> u32 {
-        self.calls
-    }
-}
-
-async fn wait(time: Option<Duration>) {
-    match time {
-        Some(time) => sleep(time).await,
-        None => pending().await,
     }
 }
 
@@ -285,9 +296,9 @@ async fn settling_waits_for_calls_sends_and_retries_but_not_for_later_reminders(
 }
 
 /// Lets a task subscribe to the number of lines, and returns its copy.
-fn subscribed_lines(diaries: &Entities<Diary>, takes: Duration) -> watch::Receiver<usize> {
+fn subscribed_lines(scrolls: &Entities<Scroll>, takes: Duration) -> watch::Receiver<usize> {
     let (sender, copy) = watch::channel(0);
-    let mut counts = diaries.subscribe("ann", CountLines { takes });
+    let mut counts = scrolls.subscribe("ann", CountLines { takes });
     tokio::spawn(async move {
         while let Some(Ok(count)) = counts.next().await {
             sender.send_replace(count);
@@ -297,9 +308,9 @@ fn subscribed_lines(diaries: &Entities<Diary>, takes: Duration) -> watch::Receiv
 }
 
 /// Lets a task follow the lines, and returns how many it has got.
-fn followed_lines(diaries: &Entities<Diary>, takes: Duration) -> watch::Receiver<usize> {
+fn followed_lines(scrolls: &Entities<Scroll>, takes: Duration) -> watch::Receiver<usize> {
     let (sender, copy) = watch::channel(0);
-    let mut lines = diaries.follow("ann", Cursor::START, move |from| LinesSince { from, takes });
+    let mut lines = scrolls.follow("ann", Cursor::START, move |from| LinesSince { from, takes });
     tokio::spawn(async move {
         while let Some(Ok(Followed::Entry { .. })) = lines.next().await {
             sender.send_modify(|count| *count += 1);
@@ -313,9 +324,10 @@ async fn settling_waits_for_subscriptions_and_followers() {
     for start in [subscribed_lines, followed_lines] {
         for takes in [Duration::ZERO, MS * 200] {
             let test = Test::start().await;
-            let copy = start(&test.diaries, takes);
+            let scrolls = test.cluster.entities::<Scroll>(Scroll::NAME).await;
+            let copy = start(&scrolls, takes);
             for round in 1..=5 {
-                test.diaries.entity("ann").write_lines(9).await.unwrap();
+                scrolls.entity("ann").write_lines(9).await.unwrap();
                 test.cluster.settle().await;
                 assert_eq!(*copy.borrow(), round * 9, "{takes:?}");
             }
