@@ -2,6 +2,7 @@
 
 mod block;
 mod bounds;
+mod caller_readers;
 mod check;
 mod construct;
 mod deferred;

@@ -5,6 +5,7 @@ use quote::ToTokens;
 use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Type};
 
 use super::block::{self, Block};
+use super::caller_readers::caller_readers;
 use super::flow::{Flow, Rules, take_input};
 use super::handler::{Handler, check_decodable};
 use super::hooks::{Hook, HookKind};
@@ -27,6 +28,8 @@ pub(crate) struct Model {
     pub(crate) args: Args,
     /// The methods that handle messages.
     pub(crate) handlers: Vec<Handler>,
+    /// The methods that read the caller.
+    pub(crate) caller_readers: Vec<Ident>,
     /// The hooks, at most one of each kind.
     pub(crate) hooks: Vec<Hook>,
     /// Whether the block has `fn new(id: EntityId) -> Self`.
@@ -53,6 +56,7 @@ impl Model {
         };
         let is_local = args.local.is_some() || !block.generics.params.is_empty();
         let actor = (*block.self_ty).clone();
+        let caller_readers = caller_readers(&block);
         let (mut handlers, mut hooks, mut creates, mut new_args) = (Vec::new(), Vec::new(), false, None);
         for item in &mut block.items {
             let ImplItem::Fn(method) = item else { continue };
@@ -155,7 +159,18 @@ impl Model {
                 message.derives.clone_from(&args.derives);
             }
         }
-        Ok(Self { block, broken, ident, taken_names: Vec::new(), args, handlers, hooks, creates, new_args })
+        Ok(Self {
+            block,
+            broken,
+            ident,
+            taken_names: Vec::new(),
+            args,
+            handlers,
+            caller_readers,
+            hooks,
+            creates,
+            new_args,
+        })
     }
 
     /// Returns whether the actor has generic parameters.

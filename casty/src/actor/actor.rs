@@ -106,6 +106,10 @@ pub trait Handles<M>: Actor {
     /// Whether the handler has `undo_on_err`, so that it changes nothing if it returns an `Err`.
     const UNDOES_ON_ERR: bool = false;
 
+    /// Whether `#[actor]` has seen the handler read [`Ctx::caller`](crate::Ctx::caller), itself or through the methods of
+    /// its `impl` block. It cannot look into other functions.
+    const READS_CALLER: bool = false;
+
     /// Returns the name of the message in logs, metrics and dead letters. It is the name of the type, without the module that `#[actor]`
     /// generates.
     fn message_type() -> &'static str {

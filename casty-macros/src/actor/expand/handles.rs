@@ -62,6 +62,11 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
             };
         }
     });
+    let reads_caller = model.caller_readers.contains(&handler.ident).then(|| {
+        quote!(
+            const READS_CALLER: bool = true;
+        )
+    });
     let is_only = model.handlers.len() == 1 && !model.is_generic();
     let others = (!is_only).then(|| quote!(msg => ::core::result::Result::Err(msg),));
     quote! {
@@ -76,6 +81,7 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
 
             #replies_later
             #undoes
+            #reads_caller
 
             #message_type
 
