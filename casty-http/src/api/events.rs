@@ -80,11 +80,11 @@ impl Streams {
         }
         let limit = self.limit(&call);
         let refusal = || Problem::at_limit("open the stream", Limit::Streams(limit));
-        let (place, closed) = self.take_place(caller, limit).ok_or_else(refusal)?;
+        let (place, closed) = self.take_place(caller.clone(), limit).ok_or_else(refusal)?;
 
         let ended = ended(closed.clone(), call.extensions().get().cloned());
         let next_comment = Box::pin(sleep(COMMENT_PERIOD));
-        let events = Events { items, auth: auth.clone(), call, closed, next_comment, _place: place };
+        let events = Events { items, auth: auth.clone(), caller, call, closed, next_comment, _place: place };
         let events =
             stream::unfold(events, async |mut events| Some((Ok::<_, Infallible>(events.next().await?), events)));
         Ok(response(Body::from_stream(events.take_until(ended))))
@@ -138,6 +138,7 @@ pub enum Event {
 struct Events {
     items: BoxStream<'static, Event>,
     auth: Auth,
+    caller: Arc<str>,
     call: Call,
     closed: CancellationToken,
     next_comment: Pin<Box<Sleep>>,
@@ -156,9 +157,15 @@ impl Events {
         self.next_comment.as_mut().reset(Instant::now() + COMMENT_PERIOD);
         // A check that hangs would leave the stream open and silent, so its browser would never reconnect.
         let admitted = timeout(COMMENT_PERIOD, self.auth.admit(&self.call)).await.ok()?;
-        let Err(problem) = admitted else { return Some(COMMENT.into()) };
-        self.closed.cancel();
-        Some(problem_event(None, problem))
+        match admitted {
+            // A session that has ended may now count as a guest, who must not keep the view of its user.
+            Ok(caller) if self.call.0.route.is_per_caller && caller != self.caller => None,
+            Ok(_) => Some(COMMENT.into()),
+            Err(problem) => {
+                self.closed.cancel();
+                Some(problem_event(None, problem))
+            }
+        }
     }
 
     fn encode(&self, item: Event) -> Bytes {

@@ -165,6 +165,14 @@ impl Api {
                 line(&error.fault)
             );
         }
+        // This is no error, because a stream may be meant to show everybody the view of a spectator.
+        if route.hides_caller() {
+            tracing::warn!(
+                target: "casty_http::api",
+                route = %line(&format_args!("{route:?}")),
+                "the handler of a shared stream reads the caller and gets `None`; add `per_caller` to the route"
+            );
+        }
         // With any other fault, some requests may work, so the route stays.
         let is_refused = errors.iter().any(|error| error.fault == Fault::Value);
         self.change().errors.extend(errors);
@@ -390,14 +398,16 @@ impl Config {
             }
             None => (None, route.form.query(head.uri.query())),
         };
+        let reader = route.is_per_caller.then_some(&*caller);
         let answer = match &route.action {
             Action::Post(ask) | Action::Get(ask) => ask(id, key, message)?,
             Action::Subscribe(subscribe) => {
-                return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, message)?);
+                let items = subscribe(id, message, reader)?;
+                return self.streams.open(&self.auth, caller, call.clone(), items);
             }
             Action::Follow(follow) => {
                 // There may be no entry to send, and some browsers report a stream as open only after its first byte.
-                let items = stream::iter([Event::Comment]).chain(follow(id, follow::cursor(head)?));
+                let items = stream::iter([Event::Comment]).chain(follow(id, follow::cursor(head)?, reader));
                 return self.streams.open(&self.auth, caller, call.clone(), items.boxed());
             }
             Action::Find(find) => {

@@ -42,6 +42,10 @@ pub(super) struct Route {
     pub(super) undoes_on_err: bool,
     pub(super) is_in_database: bool,
     pub(super) requires_key: bool,
+    /// Whether `#[actor]` has seen that its handler reads the caller.
+    pub(super) reads_caller: bool,
+    /// Whether its streams read on behalf of their callers.
+    pub(super) is_per_caller: bool,
     pub(super) error_status: Option<Arc<ErrorStatus>>,
     pub(super) form: Form,
     pub(super) schemas: Schemas,
@@ -53,11 +57,11 @@ pub(super) struct Route {
 pub(super) type Ask =
     dyn Fn(&str, Option<Key>, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
 
-/// Parses a message, and subscribes to the entity with this id.
-type Subscribe = dyn Fn(&str, Message<'_>) -> Result<BoxStream<'static, Event>, Problem> + Send + Sync;
+/// Parses a message, and subscribes to the entity with this id, on behalf of a caller if there is one.
+type Subscribe = dyn Fn(&str, Message<'_>, Option<&str>) -> Result<BoxStream<'static, Event>, Problem> + Send + Sync;
 
-/// Follows a map of the entity with this id.
-type Follow = dyn Fn(&str, Cursor) -> BoxStream<'static, Event> + Send + Sync;
+/// Follows a map of the entity with this id, on behalf of a caller if there is one.
+type Follow = dyn Fn(&str, Cursor, Option<&str>) -> BoxStream<'static, Event> + Send + Sync;
 
 /// Parses an input, and runs the function of the program.
 type Run = dyn Fn(Admitted, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
@@ -180,6 +184,8 @@ impl Route {
             undoes_on_err: false,
             is_in_database: false,
             requires_key: false,
+            reads_caller: false,
+            is_per_caller: false,
             error_status: None,
             form: Form::of(&schemas),
             schemas,
@@ -202,6 +208,11 @@ impl Route {
     /// Returns whether its path ends with the id of a run.
     pub(super) fn has_run(&self) -> bool {
         matches!(self.action, Action::Flow(Verb::Read | Verb::Cancel, _))
+    }
+
+    /// Returns whether its handler reads the caller, and would get none because all callers share its reads.
+    pub(super) fn hides_caller(&self) -> bool {
+        matches!(self.action, Action::Subscribe(_) | Action::Follow(_)) && self.reads_caller && !self.is_per_caller
     }
 
     /// Returns the part of the message that this route cannot read from its query, if there is one.

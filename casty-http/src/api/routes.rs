@@ -128,15 +128,19 @@ impl<A: Registered, Last> Routes<A, Last> {
     }
 
     /// Adds `GET /{type}/{id}/{name}`, which takes the fields of the message as a query string, and returns the items of
-    /// [`Entities::subscribe`] as server-sent events. The handler must take `&self`.
+    /// [`Entities::subscribe`] as server-sent events. The handler must take `&self`, and sees no caller without
+    /// [`per_caller`](Self::per_caller).
     pub fn subscribe<M>(self, name: &str) -> Routes<A, M>
     where
         M: WireMessage + DeserializeOwned + JsonSchema, // A method needs `#[message(derive(JsonSchema))]`.
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         let entities = self.entities.clone();
-        let subscribe = move |id: &str, message: Message<'_>| {
-            let replies = entities.subscribe::<M>(id, message.parse::<M>()?);
+        let subscribe = move |id: &str, message: Message<'_>, caller: Option<&str>| {
+            let mut replies = entities.subscribe::<M>(id, message.parse::<M>()?);
+            if let Some(caller) = caller {
+                replies = replies.for_caller(caller);
+            }
             Ok(replies.map(|reply| Event::Answer(<A::Reply as Json<_, _>>::answer(reply))).boxed())
         };
         self.with(name, Action::Subscribe(Box::new(subscribe)))
@@ -157,9 +161,13 @@ impl<A: Registered, Last> Routes<A, Last> {
     {
         let entities = self.entities.clone();
         let message = Arc::new(message);
-        let follow = move |id: &str, from: Cursor| {
+        let follow = move |id: &str, from: Cursor, caller: Option<&str>| {
             let message = message.clone();
-            entities.follow(id, from, move |key| message(key)).map(<A::Reply as JsonEntries<_, _>>::event).boxed()
+            let mut entries = entities.follow(id, from, move |key| message(key));
+            if let Some(caller) = caller {
+                entries = entries.for_caller(caller);
+            }
+            entries.map(<A::Reply as JsonEntries<_, _>>::event).boxed()
         };
         self.with_schemas(name, <A::Reply as JsonEntries<_, _>>::schemas(), Action::Follow(Box::new(follow)))
     }
@@ -311,6 +319,7 @@ impl<A: Registered, Last> Routes<A, Last> {
             message_type: Some(M::NAME),
             is_write: A::ACCESS == Access::Write,
             undoes_on_err: A::UNDOES_ON_ERR,
+            reads_caller: A::READS_CALLER,
             is_in_database: entities.is_in_database(),
             ..Route::new(entities.name(), name, schemas, action)
         });
@@ -348,6 +357,16 @@ impl<A: Registered + Handles<M>, M> Routes<A, M> {
     pub fn partial(mut self) -> Self {
         if let Some(Route { action: Action::Find(find), .. }) = self.routes.last_mut() {
             find.is_partial = true;
+        }
+        self
+    }
+
+    /// Lets the handler of the last [`subscribe`](Self::subscribe) or [`follow`](Self::follow) get the name of its caller from
+    /// [`Ctx::caller`](casty::Ctx::caller). Each change then costs one read for each caller, instead of one for all.
+    /// Other kinds of routes always pass the caller.
+    pub fn per_caller(mut self) -> Self {
+        if let Some(route) = self.routes.last_mut() {
+            route.is_per_caller = true;
         }
         self
     }

@@ -20,3 +20,4 @@ mod sockets;
 mod standards;
 mod streams;
 mod transient;
+mod views;

@@ -4,3 +4,4 @@
 
 mod clusters;
 mod simulated;
+mod views;

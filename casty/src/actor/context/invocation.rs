@@ -59,8 +59,9 @@ impl<A: Actor> Ctx<A> {
     /// asks, sends, posts and `#[flow]` runs from entity to entity.
     ///
     /// `None` means that the caller is unknown, so never treat it as a permission. Reminders, timers, hooks and plain
-    /// actors have no caller, nor do the reads of `subscribe` and `follow`, which callers share. The name can also be
-    /// missing until an upgrade from casty 0.1.3 is finalized.
+    /// actors have no caller, nor do the reads of `subscribe` and `follow` without
+    /// [`for_caller`](crate::durable::Subscription::for_caller). The name can also be missing until an upgrade from
+    /// casty 0.1.3 is finalized.
     pub fn caller(&self) -> Option<String> {
         current_caller()
     }

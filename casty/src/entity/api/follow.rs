@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::handle::{Entities, EntityPath};
 use super::shared_reads::{Reading, SharedReads};
-use super::subscribe::{Answer, POLL_PERIOD, decode_answer, encode_read, is_news};
+use super::subscribe::{Answer, POLL_PERIOD, RepeatedRead, decode_answer, encode_read, is_news};
 use crate::actor::{Access, AskError, AskFailure, Handles, Registered, WireMessage, WireReply, reply_decoder};
 use crate::base::EntityId;
 use crate::entity::Router;
@@ -140,6 +140,18 @@ pub struct Follow<V, E = Infallible> {
 type DecodePage<V, E> = fn(&Router, Answer) -> Result<Page<V>, AskError<E>>;
 
 impl<V, E> Follow<V, E> {
+    /// Reads on behalf of a caller, whose name the handler gets from [`Ctx::caller`](crate::Ctx::caller). Otherwise it
+    /// gets `None`, also within [`with_caller`](crate::cluster::with_caller).
+    ///
+    /// Only streams with the same name share their reads, so each change costs one read for each caller. A stream that
+    /// has already started doesn't go back for entries that were hidden from its earlier caller.
+    pub fn for_caller(mut self, name: &str) -> Self {
+        // The rest of the last page is another caller's view.
+        let unread = std::mem::take(&mut self.entries).next().map(|(key, _)| key);
+        self.pages.change_caller(name, unread);
+        self
+    }
+
     /// Waits for the next item. Returns `None` after the node or client has stopped.
     ///
     /// # Cancel safety
@@ -208,6 +220,7 @@ struct Pages {
     path: EntityPath,
     tag: u32,
     message: EncodeMessage,
+    caller: Option<Arc<str>>,
     /// Where the next page starts.
     cursor: Cursor,
     /// `None` before the first poll.
@@ -221,7 +234,14 @@ struct Pages {
 
 impl Pages {
     fn new(path: EntityPath, cursor: Cursor, tag: u32, message: EncodeMessage) -> Self {
-        Self { path, tag, message, cursor, shared: None, reading: None, seen: 0, unusable: None }
+        Self { path, tag, message, caller: None, cursor, shared: None, reading: None, seen: 0, unusable: None }
+    }
+
+    /// Makes the next read at once, for this caller. It starts at the key `unread`, if there is one.
+    fn change_caller(&mut self, name: &str, unread: Option<u64>) {
+        self.caller = Some(name.into());
+        self.reading = None;
+        self.move_to(unread.map_or(self.cursor, |key| self.cursor.before(key)), false);
     }
 
     fn move_to(&mut self, cursor: Cursor, is_at_end: bool) {
@@ -251,9 +271,11 @@ impl Pages {
         let shared = self.shared.get_or_insert_with(|| SharedReads::join(&self.path)).clone();
         let has_failed = matches!(self.unusable, Some(Err(_)));
         let seen = if has_failed { 0 } else { self.seen };
-        let tag = self.tag;
         let reading = match (self.message)(self.cursor.key()) {
-            Ok(body) => async move { shared.read(tag, body.into(), seen).await }.boxed(),
+            Ok(body) => {
+                let read = RepeatedRead { tag: self.tag, body: body.into(), caller: self.caller.clone() };
+                async move { shared.read(read, seen).await }.boxed()
+            }
             Err(failure) => {
                 let reading = Reading { changes: 0, answer: Err(failure) };
                 std::future::ready((!self.path.router.is_closed()).then_some(reading)).boxed()

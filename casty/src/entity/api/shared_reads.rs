@@ -2,7 +2,7 @@
 //!
 //! One task subscribes to the changes of the entity. After each change, it sends each distinct message of the waiting
 //! followers once. Followers with different cursors thereby reach the same end of the map, and share a read from then
-//! on.
+//! on. A follower with a caller shares only with those of the same caller.
 //!
 //! Followers that catch up get only a few reads in each round, so that they don't delay those at the end of the map.
 //!
@@ -18,7 +18,7 @@ use tokio::sync::{Notify, SetOnce};
 use tokio::task::JoinHandle;
 
 use super::handle::EntityPath;
-use super::subscribe::{Answer, Question, answers};
+use super::subscribe::{Answer, Question, RepeatedRead, answers};
 use crate::base::{EntityId, StableMap, spawn_boxed};
 
 /// The most reads that the followers of one entity have under way, so that they cannot fill its mailbox.
@@ -41,9 +41,6 @@ pub(super) struct Reading {
     pub(super) answer: Answer,
 }
 
-/// The tag and the body of a message.
-type Read = (u32, Bytes);
-
 /// The result of a read, which is `None` if the router has closed.
 type Awaited = Arc<SetOnce<Option<Reading>>>;
 
@@ -57,12 +54,12 @@ struct Reader {
 struct Queue {
     changes: u64,
     /// The reads at the end of the map that are sent next.
-    due: StableMap<Read, Awaited>,
+    due: StableMap<RepeatedRead, Awaited>,
     /// The reads that wait for a change.
-    parked: StableMap<Read, Awaited>,
+    parked: StableMap<RepeatedRead, Awaited>,
     /// The reads of followers that catch up, which join the backlog when that is empty.
-    behind: StableMap<Read, Awaited>,
-    backlog: VecDeque<(Read, Awaited)>,
+    behind: StableMap<RepeatedRead, Awaited>,
+    backlog: VecDeque<(RepeatedRead, Awaited)>,
     is_closed: bool,
 }
 
@@ -81,18 +78,18 @@ impl SharedReads {
 
     /// Sends a message as soon as more than `seen` changes are known. A follower that catches up passes 0. Returns
     /// `None` if the node or client has stopped.
-    pub(super) async fn read(&self, tag: u32, body: Bytes, seen: u64) -> Option<Reading> {
+    pub(super) async fn read(&self, read: RepeatedRead, seen: u64) -> Option<Reading> {
         let result = {
             let mut queue = self.reader.queue.lock();
             if queue.is_closed {
                 return None;
             }
             if seen > 0 && seen == queue.changes {
-                queue.parked.entry((tag, body)).or_default().clone()
+                queue.parked.entry(read).or_default().clone()
             } else {
                 self.reader.has_due.notify_one();
                 let reads = if seen == 0 { &mut queue.behind } else { &mut queue.due };
-                reads.entry((tag, body)).or_default().clone()
+                reads.entry(read).or_default().clone()
             }
         };
         result.wait().await.clone()
@@ -114,7 +111,7 @@ impl Drop for SharedReads {
 
 impl Queue {
     /// Takes the reads that are sent together.
-    fn next_round(&mut self, has_changed: bool) -> Vec<(Read, Awaited)> {
+    fn next_round(&mut self, has_changed: bool) -> Vec<(RepeatedRead, Awaited)> {
         // Followers come and go while an entity is idle.
         self.parked.retain(|_, result| Arc::strong_count(result) > 1);
         let mut reads = Vec::new();
@@ -165,10 +162,10 @@ impl Reader {
         };
 
         let _under_way = self.path.router.feeds.activity.begin_round();
-        let sending = stream::iter(reads).for_each_concurrent(SHARED_READS_MAX, |((tag, body), result)| async move {
+        let sending = stream::iter(reads).for_each_concurrent(SHARED_READS_MAX, |(read, result)| async move {
             // Its followers may have left during the earlier reads.
             if Arc::strong_count(&result) > 1 {
-                let answer = self.path.read(tag, body.into()).await.map(Bytes::from);
+                let answer = read.send(&self.path).await.map(Bytes::from);
                 _ = result.set(Some(Reading { changes, answer }));
             }
         });

@@ -1,9 +1,9 @@
 //! Subscriptions: streams that repeat a read whenever its entity has changed.
 //!
-//! The streams of one process with the same entity and message share a feed. In each round, the feed has the region [note](Watch) it, and
-//! then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a window, and does not
-//! keep its entity in memory. The feed of a run works alike: only the end of the run finds its note, and its read is a scan.
-//! The news of that end usually brings the answer, and then counts as a round. The feed of an entity's
+//! The streams of one process with the same entity, message and caller share a feed. In each round, the feed has the region
+//! [note](Watch) it, and then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a
+//! window, and does not keep its entity in memory. The feed of a run works alike: only the end of the run finds its note, and its read is
+//! a scan. The news of that end usually brings the answer, and then counts as a round. The feed of an entity's
 //! [followers](super::shared_reads) only keeps the note, and leaves the reads to them.
 
 use std::fmt;
@@ -15,8 +15,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -25,7 +26,7 @@ use super::handle::EntityPath;
 use super::shared_reads::FollowedEntities;
 use super::stream_activity::StreamActivity;
 use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
-use crate::base::{EntityId, Level, StableMap, spawn_boxed};
+use crate::base::{EntityId, Level, StableMap, spawn_boxed, with_caller};
 use crate::codec::{buffer, stack};
 use crate::entity::Router;
 use crate::entity::meters::feeds_gauge;
@@ -52,7 +53,8 @@ pub(super) type Answer = Result<Bytes, AskFailure>;
 #[must_use = "nothing is read until it is polled"]
 pub struct Subscription<A: Handles<M>, M> {
     answers: BoxStream<'static, Answer>,
-    router: Arc<Router>,
+    path: EntityPath,
+    read: Result<RepeatedRead, AskFailure>,
     decode: Decode<A::Reply>,
     message: PhantomData<fn(M)>,
 }
@@ -65,13 +67,26 @@ impl<A: Handles<M, Reply: WireReply>, M: WireMessage> Subscription<A, M> {
                 "a subscription repeats its message, so the handler has to take `&self`"
             )
         };
-        let router = path.router.clone();
-        let answers = answers(path, encode_read(msg).map(|body| Question::Message(M::TAG, body.into())));
-        Self { answers, router, decode: const { reply_decoder::<M, A::Reply>() }, message: PhantomData }
+        let read = encode_read(msg).map(|body| RepeatedRead { tag: M::TAG, body: body.into(), caller: None });
+        let answers = answers(path.clone(), read.clone().map(Question::Message));
+        Self { answers, path, read, decode: const { reply_decoder::<M, A::Reply>() }, message: PhantomData }
     }
 }
 
 impl<A: Handles<M>, M> Subscription<A, M> {
+    /// Reads on behalf of a caller, whose name the handler gets from [`Ctx::caller`](crate::Ctx::caller). Otherwise it
+    /// gets `None`, also within [`with_caller`](crate::cluster::with_caller).
+    ///
+    /// Only streams with the same name share their reads, so each change costs one read for each caller. A stream that
+    /// has already started begins again with the current reply.
+    pub fn for_caller(mut self, name: &str) -> Self {
+        if let Ok(read) = &mut self.read {
+            read.caller = Some(name.into());
+        }
+        self.answers = answers(self.path.clone(), self.read.clone().map(Question::Message));
+        self
+    }
+
     /// Waits for the next reply or error. Returns `None` after the node or client has stopped.
     ///
     /// # Cancel safety
@@ -87,7 +102,25 @@ impl<A: Handles<M>, M> Stream for Subscription<A, M> {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let answer = self.answers.poll_next_unpin(cx);
-        answer.map(|answer| answer.map(|answer| decode_answer::<A, M>(&self.router, answer, self.decode)))
+        answer.map(|answer| answer.map(|answer| decode_answer::<A, M>(&self.path.router, answer, self.decode)))
+    }
+}
+
+/// A message for a `&self` handler that streams send again and again. Streams share equal ones.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct RepeatedRead {
+    pub(super) tag: u32,
+    pub(super) body: Bytes,
+    pub(super) caller: Option<Arc<str>>,
+}
+
+impl RepeatedRead {
+    pub(super) fn send<'a>(&self, path: &'a EntityPath) -> BoxFuture<'a, Result<Vec<u8>, AskFailure>> {
+        let read = path.read(self.tag, self.body.to_vec());
+        match &self.caller {
+            Some(name) => with_caller(name, read).boxed(),
+            None => read,
+        }
     }
 }
 
@@ -135,8 +168,7 @@ type Read = (u32, EntityId, Question);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) enum Question {
-    /// The tag and the body of a message for a `&self` handler.
-    Message(u32, Bytes),
+    Message(RepeatedRead),
     /// A run, and the encoded scan that asks how far it has come.
     Run(RunKey, Bytes),
     /// Whether the entity may have changed. The answer is the number of the round.
@@ -350,7 +382,7 @@ impl Feed {
             let mut has_failed = false;
             if let Some(round) = round {
                 let answer = match question {
-                    Question::Message(tag, body) => path.read(*tag, body.to_vec()).await,
+                    Question::Message(read) => read.send(path).await,
                     Question::Run(_, scan) => region.read(SCAN, scan.to_vec()).await,
                     Question::Change => Ok(round.to_le_bytes().to_vec()),
                 };

@@ -52,6 +52,11 @@ impl Cursor {
         Self { key, map }
     }
 
+    /// Returns the position before the entry with this key, in the same map.
+    pub(crate) fn before(self, key: u64) -> Self {
+        Self::new(key, self.map)
+    }
+
     /// Returns the position behind the entry with this key, in the same map.
     pub(crate) fn behind(self, key: u64) -> Self {
         Self::new(key.saturating_add(1), self.map)
