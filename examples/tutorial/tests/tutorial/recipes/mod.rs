@@ -1,11 +1,14 @@
 //! The code of docs/recipes.md, one file for each recipe.
 
+mod batches;
 mod erasure;
 mod fan_out;
+mod leaderboard;
 mod list;
 mod nightly;
 mod result;
 mod retention;
+mod settings;
 mod tenants;
 mod warehouse;
 mod webhook;
