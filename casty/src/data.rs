@@ -1,4 +1,6 @@
 //! Large collections in an entity, and look-ups of entities by their fields. [The guide](crate::guide::data) shows how to use them.
+//!
+//! Lookups fail with `ScanError`, which is in [`durable`](crate::durable) together with the other ways to list entities.
 
 pub use casty_macros::SortKey;
 

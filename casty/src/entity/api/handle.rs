@@ -76,6 +76,8 @@ impl<A: Registered> Entities<A> {
     ///
     /// Each write stores the id again, so keep ids below 4 KiB. Above 3 MiB every call ends with
     /// [`TooLarge`](crate::AskError::TooLarge).
+    ///
+    /// A call borrows the reference, so await `entity(id).method()` in the same statement. To keep the future, use [`ask`](Self::ask).
     pub fn entity(&self, id: impl Into<EntityId>) -> EntityRef<A> {
         let id = id.into();
         EntityRef::new(Arc::new(self.path(id.clone())), self.name.clone(), id)
@@ -123,6 +125,8 @@ impl<A: Registered> Entities<A> {
     }
 
     /// Asks the entity with this id. Short for `entity(id).ask(msg)`, for a single call.
+    ///
+    /// The future borrows nothing, so a closure can return it: `ids.map(|id| accounts.ask(id, Balance))`.
     pub fn ask<M: Message>(&self, id: impl Into<EntityId>, msg: impl SentTo<A, Message = M>) -> AskEntity<A, M>
     where
         A: Handles<M>,

@@ -50,6 +50,8 @@ impl<T: SortKey> Entry<T> {
 /// With [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader), it sees a write only after its commit.
 ///
 /// It is no snapshot: an entity whose value changes meanwhile can be missing, or appear twice.
+///
+/// Its error type is [`casty::durable::ScanError`](crate::durable::ScanError).
 #[must_use = "nothing is read until it is polled"]
 pub struct LookUp<A, T> {
     query: Query,
