@@ -85,6 +85,13 @@ pub(crate) fn serde() -> String {
     private("serde")
 }
 
+/// Returns an import that makes `serde` a name beside a type with added fields. `JsonSchema` uses that name for a field with `default` and
+/// `serialize_with`. The import is a glob, so that it can be repeated and never conflicts with the user's own names.
+pub(crate) fn import_of_serde() -> TokenStream {
+    let casty = Casty;
+    quote::quote!(#[allow(unused_imports, clippy::wildcard_imports)] use #casty::serde_name::*;)
+}
+
 /// Returns the attribute of serde that `#[self_describing]` stands for. It avoids `with`, whose module `JsonSchema` takes for a type.
 pub(crate) fn self_describing() -> Attribute {
     let (serialize, deserialize) = (private("self_describing::serialize"), private("self_describing::deserialize"));

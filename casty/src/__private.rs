@@ -55,3 +55,8 @@ pub mod replies {
         NotResult as _,
     };
 }
+
+/// Gives the name `serde` to the derives of a type with added fields, in a crate that does not depend on serde.
+pub mod serde_name {
+    pub use ::serde;
+}

@@ -12,7 +12,7 @@ use syn::{Attribute, DeriveInput, LitStr};
 
 use crate::attr::{ADDED, Args, SELF_DESCRIBING};
 use crate::errors::Errors;
-use crate::path::with_crate;
+use crate::path::{import_of_serde, with_crate};
 use crate::{fallback, recover};
 use model::Model;
 
@@ -42,8 +42,9 @@ fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream
         }
     };
     let (item, ident) = (&model.item, model.item.ident.to_token_stream());
-    let Parts { derives, impls, .. } = parts(&model, &ident, errors);
-    quote!(#derives #item #impls)
+    let Parts { derives, impls, added } = parts(&model, &ident, errors);
+    let serde = (!added.is_empty()).then(import_of_serde);
+    quote!(#derives #item #impls #serde)
 }
 
 /// The code of a message without its definition.

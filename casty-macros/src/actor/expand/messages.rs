@@ -132,7 +132,9 @@ fn definition(
     // If another method has the same name, the compiler reports it where the item begins. With this span, that is the method.
     let keyword = quote_spanned!(ident.span()=> struct);
     let cfgs = &handler.cfgs;
+    let serde = (!parts.added.is_empty()).then(path::import_of_serde);
     quote! {
+        #serde
         #(#cfgs)*
         #docs
         #[allow(missing_debug_implementations, clippy::pub_underscore_fields)]

@@ -13,6 +13,7 @@ mod page;
 #[path = "../../../../tests/src/postgres.rs"]
 mod postgres;
 mod recipes;
+mod schemas;
 #[cfg(target_os = "linux")]
 #[path = "../../../../tests/src/skips.rs"]
 mod skips;
