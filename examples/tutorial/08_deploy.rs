@@ -22,6 +22,8 @@ enum Refused {
 struct Line {
     cents: i64,
     balance: i64,
+    #[added]
+    booked_in: Option<String>,
 }
 
 #[message]
@@ -79,7 +81,7 @@ impl Account {
 
     fn record(&mut self, cents: i64) -> i64 {
         self.cents += cents;
-        self.lines.push(Line { cents, balance: self.cents });
+        self.lines.push(Line { cents, balance: self.cents, booked_in: self.country.clone() });
         self.cents
     }
 
