@@ -118,7 +118,7 @@ impl Transfer {
                 return Err(Refused::NotApproved);
             }
             // An approval counts for one run.
-            flow.with("use approval", |transfer, _ctx| transfer.is_approved = false).await;
+            flow.with("use approval", |transfer, _ctx| transfer.is_approved = false).undo_nothing().await;
         }
         flow.call(&to, Deposit { cents }).await?;
         Ok(())

@@ -1,4 +1,4 @@
-use casty::durable::{Retry, Run};
+use casty::durable::{Outcome, Retry, Run};
 use casty::prelude::*;
 use casty_http::{Api, Auth, Routes};
 use schemars::JsonSchema;
@@ -21,12 +21,17 @@ impl Parcel {
         Self { label: None }
     }
 
-    #[flow(keep = "7d")]
+    #[flow(then = Self::shipped, keep = "7d")]
     async fn ship(flow: &mut Run<'_, Self>, grams: u32) -> Result<String, String> {
         let answer = flow.attempt("label", Retry::forever(), |attempt| buy_label(attempt.key.to_string(), grams)).await;
         let label = answer.map_err(|gave_up| gave_up.to_string())?.ok_or("too heavy")?;
-        flow.with("store", |parcel, _ctx| parcel.label = Some(label.clone())).await;
         Ok(label)
+    }
+
+    fn shipped(&mut self, outcome: Outcome<Result<String, String>>) {
+        if let Ok(Ok(label)) = outcome {
+            self.label = Some(label);
+        }
     }
 }
 
