@@ -147,7 +147,7 @@ impl Customer {
     }
 
     /// Erases the last orders in each round, so their number has no limit.
-    #[flow]
+    #[flow(then = Self::closed)]
     async fn close_account(flow: &mut Run<'_, Self>, orders: u32) -> Result<(), GaveUp> {
         if orders > 0 {
             let rest = orders.saturating_sub(ROUND_ORDERS);
@@ -164,6 +164,13 @@ impl Customer {
         })
         .await;
         Ok(())
+    }
+
+    /// After a cancel, the customer can use their wallet again, unless the card may already have got its money.
+    fn closed(&mut self, outcome: Outcome<Result<(), GaveUp>>) {
+        if let Err(cancelled) = outcome {
+            self.profile.is_active = cancelled.left.iter().all(|step| step.name != "card");
+        }
     }
 
     fn book(&mut self, line: Line) {

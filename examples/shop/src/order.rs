@@ -67,10 +67,10 @@ impl Order {
         let buyer = flow.entity::<Customer>(CUSTOMERS, &*customer);
         let seller = flow.entity::<Show>(SHOWS, &*show);
         let placed = || Self { customer: customer.clone(), show: show.clone(), seat, ..Self::default() };
-        flow.with("place", |order, _| *order = placed()).await;
+        flow.with("place", |order, _| *order = placed()).undo_nothing().await;
 
         let Offer { cents, lasts } = flow.call(&seller, Hold { seat, order: flow.id() }).undo(Release { seat }).await?;
-        flow.with("offer", |order, _| order.offer(cents)).await;
+        flow.with("offer", |order, _| order.offer(cents)).undo_nothing().await;
         if !flow.until("pay", When::after(lasts), |order| order.status == Status::Paying).await {
             return Err(Refused::Expired);
         }
@@ -102,9 +102,9 @@ impl Order {
     /// Cancels the order, and returns the cents that are refunded to the wallet.
     #[flow(then = Self::cancelled, derive(JsonSchema))]
     pub async fn cancel(flow: &mut Run<'_, Self>) -> Result<u32, Refused> {
-        flow.with("stop", Self::stop).await?;
+        flow.with("stop", Self::stop).undo_nothing().await?;
         flow.until("checkout", When::after(Duration::MAX), Self::is_settled).await;
-        let Some((customer, show, seat, cents)) = flow.with("refund", |order, _| order.begin_refund()).await else {
+        let Some((customer, show, seat, cents)) = flow.bind("refund", |order, _| order.begin_refund()).await else {
             return Ok(0);
         };
         flow.call(&flow.entity::<Show>(SHOWS, show), TakeBack { seat, cents }).await;
@@ -122,7 +122,9 @@ impl Order {
     }
 
     fn cancelled(&mut self, outcome: Outcome<Result<u32, Refused>>) {
-        if self.status == Status::Refunding {
+        // A run that is cancelled in the queue must not touch the refund of the run before it.
+        let has_started = outcome.as_ref().err().is_none_or(|cancelled| cancelled.step.is_some());
+        if has_started && self.status == Status::Refunding {
             self.status = if outcome.is_ok() { Status::Refunded } else { Status::Paid };
         }
     }
@@ -130,7 +132,7 @@ impl Order {
     /// Deletes the order. A seat that is paid for is still sold.
     #[flow]
     pub(crate) async fn erase(flow: &mut Run<'_, Self>) -> Result<(), Refused> {
-        flow.with("stop", Self::stop).await?;
+        flow.with("stop", Self::stop).undo_nothing().await?;
         flow.until("checkout", When::after(Duration::MAX), Self::is_settled).await;
         let (show, seat) = flow.with("seat", |order, _| (order.show.clone(), order.seat)).await;
         flow.call(&flow.entity::<Show>(SHOWS, show), ForgetBuyer { seat, order: flow.id() }).await;

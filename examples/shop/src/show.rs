@@ -86,9 +86,11 @@ impl Show {
 
     #[message]
     pub(crate) fn take_back(&mut self, seat: u32, cents: u32) {
-        self.buyers.remove(&seat);
-        self.sold.remove(&seat);
-        self.revenue -= u64::from(cents);
+        // If an operator has deleted the show, it has no seat to take back, but the refund goes on.
+        if self.sold.remove(&seat) {
+            self.buyers.remove(&seat);
+            self.revenue -= u64::from(cents);
+        }
     }
 
     #[message]
