@@ -35,6 +35,8 @@ pub struct Progress {
     urged: AtomicU64,
     /// Whether the gate has the cell among those that wait.
     is_listed: AtomicBool,
+    /// Whether the cell waits to learn if a request that needs a newer program moves the group.
+    awaits_verdict: AtomicBool,
 }
 
 const NO_HOOK: u64 = u64::MAX;
@@ -57,6 +59,7 @@ impl Progress {
             asked: AtomicU64::new(0),
             urged: AtomicU64::new(0),
             is_listed: AtomicBool::new(false),
+            awaits_verdict: AtomicBool::new(false),
         }
     }
 
@@ -111,13 +114,34 @@ impl Progress {
     }
 
     /// Returns whether a drain may wait for this delivery or a later one: for its answer, or for the `on_stop` that follows.
-    pub(crate) fn is_urged(&self, delivery: u64) -> bool {
+    pub(super) fn is_urged(&self, delivery: u64) -> bool {
         delivery <= self.urged.load(Ordering::Acquire) || self.is_finishing()
     }
 
     /// Sets whether the gate has the cell among those that wait, and returns whether it had.
     pub(super) fn set_listed(&self, is_listed: bool) -> bool {
         self.is_listed.swap(is_listed, Ordering::Relaxed)
+    }
+
+    /// Notes that the cell is about to report a request that needs a newer program.
+    pub(super) fn ask_for_verdict(&self) {
+        self.awaits_verdict.store(true, Ordering::Release);
+    }
+
+    /// Lets the cell continue, because that request is refused.
+    pub(crate) fn continue_after_refusal(&self) {
+        self.awaits_verdict.store(false, Ordering::Release);
+        self.wake();
+    }
+
+    /// Waits until that request is refused, or the cell has to finish.
+    pub(super) async fn verdict(&self) {
+        poll_fn(|cx| {
+            self.wake_at_change(cx);
+            let waits = self.awaits_verdict.load(Ordering::Acquire) && !self.is_finishing();
+            if waits { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
     }
 
     /// Returns whether the hook or timer with this id runs now.

@@ -629,7 +629,8 @@ impl From<RecordError> for Unrecorded {
             RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
                 Refusal::to_encode(Payload::State, &error).into()
             }
-            RecordError::BelowLevel | RecordError::Protected { .. } => Refusal::other(why).into(),
+            RecordError::BelowLevel => Refusal::other(why).into(),
+            RecordError::Protected(newer) => Refusal::NewerEntry(newer).into(),
             RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
             other => Self::Broken(other.into()),
         }

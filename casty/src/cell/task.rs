@@ -72,6 +72,8 @@ pub(super) struct CellTask {
     asker: Asker,
     /// The message whose handler has passed the gate.
     passed: Option<&'static str>,
+    /// Whether the last request needs a newer program. No later one may overtake it, in case the group moves.
+    awaits_verdict: bool,
     /// The messages of timers since their effects were last known to be released.
     ticks: u32,
     /// The version and the sends after the last of them.
@@ -146,6 +148,7 @@ impl CellTask {
             current: None,
             asker: Asker::Plain,
             passed: None,
+            awaits_verdict: false,
             ticks: 0,
             last_tick: (0, 0),
             handled: 0,
@@ -259,6 +262,12 @@ impl CellTask {
         while self.handle_next().await? {
             self.leave_gate();
             self.shared.may_block.end();
+            if std::mem::take(&mut self.awaits_verdict) {
+                self.shared.progress.verdict().boxed().await;
+                if self.shared.progress.is_finishing() {
+                    return Ok(Some(End::Passivated));
+                }
+            }
             if self.shared.progress.is_finishing()
                 && *self.finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
             {
@@ -627,6 +636,14 @@ impl CellTask {
             }
             reply => reply,
         };
+        // Only a region has a gate, and can move.
+        if matches!(reply, Reply::Refused(Refusal::NewerEntry(_)))
+            && cause.request().is_some()
+            && self.host.gate().is_some()
+        {
+            self.shared.progress.ask_for_verdict();
+            self.awaits_verdict = true;
+        }
         self.report(cause, None, reply, Vec::new());
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct NewEntriesOfMap {
     since: u32,
 }
 
-/// An entry that only a newer program can read or change. A handler that tries it unwinds with this value.
+/// An entry or a persistent field that only a newer program can read or change. A map ends its handler with this value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NewerEntry {
     #[error(
@@ -36,12 +36,14 @@ pub(crate) enum NewerEntry {
     Variant { map: Box<str>, version: u32 },
     #[error("cannot change an entry of a map: {field}")]
     Field { field: ProtectedField, version: u32 },
+    #[error("cannot change the field `{name}`: {field}")]
+    InState { name: &'static str, field: ProtectedField, version: u32 },
 }
 
 impl NewerEntry {
     /// Returns the version that a program needs for the entry.
     pub(crate) fn version(&self) -> u32 {
-        let (Self::Variant { version, .. } | Self::Field { version, .. }) = self;
+        let (Self::Variant { version, .. } | Self::Field { version, .. } | Self::InState { version, .. }) = self;
         *version
     }
 

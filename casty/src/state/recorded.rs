@@ -2,12 +2,13 @@
 
 use bytes::Bytes;
 
+use super::NewerEntry;
 use super::emitted::EmittedEvents;
 use super::history::History;
 use super::saver::{Captured, Saver};
 use super::{EventsOf, KeptFields, Layout};
 use crate::base::BoxError;
-use crate::codec::{DecodeError, EncodeError, ProtectedField};
+use crate::codec::{DecodeError, EncodeError};
 
 /// The state as of the last record.
 #[derive(Debug)]
@@ -51,8 +52,8 @@ pub(crate) enum RecordError {
     )]
     BelowLevel,
     /// The new value of a field would lack what a newer version has added to the stored one.
-    #[error("cannot change the field `{field}`: {source}")]
-    Protected { field: &'static str, source: ProtectedField },
+    #[error(transparent)]
+    Protected(NewerEntry),
     /// A value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] EncodeError),
@@ -122,7 +123,7 @@ impl RecordedState {
     pub(crate) fn keep(&mut self, kept: KeptFields, state: &[u8]) {
         self.kept = Some(kept);
         match &mut self.kind {
-            Kind::Fields(captured) => captured.find_unknown_fields(state),
+            Kind::Fields(captured) => captured.find_unknown_fields(state, kept.version),
             Kind::Events(history) => history.stop_snapshots(),
         }
     }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use serde::Serialize;
 
 use super::recorded::{RecordError, RecordLimits};
-use super::{FieldOf, Layout, RawMap, split_name};
+use super::{FieldOf, Layout, NewerEntry, RawMap, split_name};
 use crate::base::CollectTree;
 use crate::codec::edits::{Edit, PATCHED_FROM, encode_edits};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
@@ -32,6 +32,8 @@ pub(crate) struct Captured {
     all_fields_due: bool,
     /// Whether the stored row had unknown added fields when it was loaded.
     has_unknown_fields: bool,
+    /// The version of that row.
+    newer_version: u32,
 }
 
 /// A captured field.
@@ -165,6 +167,7 @@ impl Captured {
             fields: Vec::with_capacity(layout.fields.len()),
             all_fields_due: true,
             has_unknown_fields: false,
+            newer_version: 0,
         }
     }
 
@@ -232,7 +235,9 @@ impl Captured {
             let value = changed.value(field);
             values.push(match self.fields.get(field.index).and_then(|old| old.unknown.as_deref()) {
                 Some(unknown) => {
-                    unknown.carry_into(value).map_err(|source| RecordError::Protected { field: field.name, source })?
+                    let (name, version) = (field.name, self.newer_version);
+                    let refusal = |field| RecordError::Protected(NewerEntry::InState { name, field, version });
+                    unknown.carry_into(value).map_err(refusal)?
                 }
                 None => value.to_vec(),
             });
@@ -252,8 +257,9 @@ impl Captured {
         Ok(change)
     }
 
-    /// Notes the added fields that this program lacks in `state`, which a newer version has stored.
-    pub(super) fn find_unknown_fields(&mut self, state: &[u8]) {
+    /// Notes the added fields that this program lacks in `state`, which this newer version has stored.
+    pub(super) fn find_unknown_fields(&mut self, state: &[u8], version: u32) {
+        self.newer_version = version;
         let Ok(stored) = StateBytes::decode(state) else { return };
         for field in &mut self.fields {
             let (Some(declared), Some(value)) = (self.layout.field(field.name), stored.fields.get(field.name)) else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use casty::testkit::sim::{Scenario, Sim};
-use casty_tests::cluster::{Cluster, Folders, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
 use parking_lot::Mutex;
 
 use super::*;
@@ -29,13 +29,60 @@ async fn a_call_or_a_post_that_sets_the_field_reaches_the_only_updated_node() {
 
     for id in 0..IDS {
         let sender = accounts.entity(format!("sender {id}"));
-        sender.forward(format!("receiver {id}"), noted(1)).timeout(casty_tests::cluster::DEADLINE).await.unwrap();
+        sender.forward(format!("receiver {id}"), noted(1)).timeout(DEADLINE).await.unwrap();
     }
     for id in 0..IDS {
         let mut entries = accounts.subscribe(format!("receiver {id}"), v2::Look { place: Place::Entry, key: 0 });
         let is_posted =
             async { while futures_util::StreamExt::next(&mut entries).await != Some(Ok(Some(noted(1)))) {} };
-        tokio::time::timeout(casty_tests::cluster::DEADLINE, is_posted).await.unwrap();
+        tokio::time::timeout(DEADLINE, is_posted).await.unwrap();
+    }
+}
+
+/// Restarts a node with another program.
+async fn restart(cluster: &mut Cluster, folders: &Folders, number: usize, program: fn() -> Program, build: &str) {
+    cluster.take(number).shutdown().await;
+    cluster.begin_restart_with(folders, [number], |config| config.program(program()).build(build)).await;
+    cluster.node(number).entities::<v1::Account>("account").start().await.unwrap();
+    ready(cluster.node(number)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sends_that_the_old_program_cannot_apply_reach_an_updated_node_in_their_order() {
+    const PLACES: [(&str, Place); 2] = [("field", Place::Drafts), ("entry", Place::Bundle)];
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in_with(&folders, |config| config.program(v1::program()).build("first")).await;
+    cluster.entities::<v1::Account>("account").await;
+    cluster.replicated(3).await;
+    for number in 0..3 {
+        restart(&mut cluster, &folders, number, v2::program, "first").await;
+    }
+    let accounts = cluster.entities::<v2::Account>("account").await.remove(0);
+    for (id, place) in PLACES {
+        accounts.entity(id).put(place, 0, noted(1)).await.unwrap();
+    }
+    for number in 0..3 {
+        restart(&mut cluster, &folders, number, v1::program, "first").await;
+    }
+
+    for (id, place) in PLACES {
+        // A node with a new build leads only the groups that need it.
+        restart(&mut cluster, &folders, 2, v2::program, id).await;
+        cluster.replicated(3).await;
+        let accounts = cluster.entities::<v2::Account>("account").await.remove(0);
+        let old_nodes_lead = || cluster.ids_led_by(2, &accounts, "account").next().is_none();
+        eventually(DEADLINE, "the old nodes lead", old_nodes_lead).await;
+
+        let account = accounts.entity(id);
+        for _ in 0..5 {
+            account.add(place, 0, 1).send().await.unwrap();
+        }
+        // The old program could apply these at once. An addition behind them would change the result, or fail.
+        account.put(Place::Bundle, 0, plain(7)).send().await.unwrap();
+        account.discard_drafts().send().await.unwrap();
+
+        assert_eq!(account.visit().timeout(DEADLINE).await, Ok(6), "{id}");
+        assert_eq!(account.look(Place::Bundle, 0).await, Ok(Some(plain(7))), "{id}");
     }
 }
 

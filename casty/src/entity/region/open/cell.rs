@@ -175,12 +175,6 @@ impl Cell {
         self.unhandled > 0
     }
 
-    /// Returns whether the oldest delivery without a report may wait for the next leader: no later one would overtake it, and the drain
-    /// does not wait for it.
-    pub(super) fn may_repeat_delivery(&self) -> bool {
-        self.unhandled == 1 && !self.handle.progress().is_urged(self.delivered)
-    }
-
     /// Returns whether all results of the cell are safe, so that the next cell can start from the row.
     pub(super) fn is_settled(&self) -> bool {
         self.incomplete == 0

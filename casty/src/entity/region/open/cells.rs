@@ -253,6 +253,17 @@ impl Cells {
         true
     }
 
+    /// Ends a cell that waits for its verdict, with or without an `on_stop`. It handles no further message.
+    pub(super) fn finish_early(&mut self, key: CellKey, now: Instant) {
+        if !self.finish(key, now)
+            && let Some(entity) = self.entities.get_mut(&key)
+            && let Some(cell) = &entity.cell
+        {
+            cell.handle().finish();
+            entity.phase = Phase::Finishing;
+        }
+    }
+
     /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.
     pub(super) fn passivate(&mut self, now: Instant) {
         for _ in 0..LOOKS_MAX {

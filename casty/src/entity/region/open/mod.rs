@@ -60,7 +60,7 @@ use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
 use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
-use crate::ledger::{Guard, Number, Refusal, Rule};
+use crate::ledger::{Number, Refusal, Rule};
 use crate::raft::LeaderId;
 
 /// A region in one epoch. All of its state ends with it.
@@ -86,7 +86,8 @@ impl OpenRegion {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
         let log = Log::after(Number { term: opening.leader.term, count: opening.numbered });
         let (external, scans, reads, notes, held, is_sharing, early) = Default::default();
-        let starts = Starts { opening, node, search, is_passing_on: false, leaving: None };
+        let starts =
+            Starts { opening, node, search, is_passing_on: false, for_next_leader: Default::default(), leaving: None };
         Self { starts, sessions, cells, log, external, scans, reads, notes, held, is_sharing, early }
     }
 
@@ -618,22 +619,22 @@ impl OpenRegion {
         }
     }
 
-    /// Handles the refusal of code that has read an entry with a new variant. If the group can move, the next leader gets the request.
+    /// Handles the refusal of code that needs a newer program. If the group can move, the next leader gets the request and all later ones.
     #[cold]
-    fn met_new_entry(&mut self, now: Instant, key: CellKey, mut handled: Handled, ready: &mut Ready) {
-        let Some((cell, entity_type, _)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
-        if let Reply::Refused(Refusal::NewerEntry(entry)) = &handled.reply
-            && self.starts.passes_entry_on(now, entity_type, entry, ready)
-            && let Some(id) = handled.cause.request()
-        {
-            if self.sessions.tag_of(id).is_some_and(Guard::is_of_runner) {
-                // The hand-over waits for the firing. Its runner counts no failure.
-                handled.reply = Reply::Full;
-            } else if cell.may_repeat_delivery() {
-                cell.handled(now);
-                return self.sessions.resend(id, &mut ready.answers);
-            }
+    fn met_new_entry(&mut self, now: Instant, key: CellKey, handled: Handled, ready: &mut Ready) {
+        let Reply::Refused(Refusal::NewerEntry(entry)) = &handled.reply else { return };
+        let Some(entity) = self.cells.get(key) else { return };
+        let is_awaited = entity.is_awaited;
+        let Some((cell, entity_type, id)) = entity.live() else { return };
+        let moves = self.starts.passes_entry_on(now, entity_type, entry, ready);
+
+        // The request stays open, so the end of the cell has it sent again. That would not help a caller for whom the hand-over waits.
+        if moves && handled.cause.request().is_some() && !is_awaited {
+            self.starts.for_next_leader.insert((entity_type, id.clone()));
+            return self.cells.finish_early(key, now);
         }
+
+        cell.handle().progress().continue_after_refusal();
         self.handled(now, key, handled, None, ready);
     }
 
@@ -751,6 +752,7 @@ impl OpenRegion {
     fn resume(&mut self, now: Instant, ready: &mut Ready) {
         self.starts.leaving = None;
         self.starts.is_passing_on = false;
+        self.starts.for_next_leader.clear();
         self.cells.spare_the_rest();
         let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
         held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));

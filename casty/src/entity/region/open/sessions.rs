@@ -469,11 +469,6 @@ impl Sessions {
         self.intakes.get(&session).map_or(session.origin, |intake| intake.peer)
     }
 
-    /// Returns the tag of an open request.
-    pub(super) fn tag_of(&self, id: RequestId) -> Option<u32> {
-        Some(self.intakes.get(&id.session)?.entries().get(id.sequence)?.tag)
-    }
-
     pub(super) fn is_open(&self, id: RequestId) -> bool {
         self.intakes.get(&id.session).is_some_and(|intake| intake.entries().get(id.sequence).is_some())
     }

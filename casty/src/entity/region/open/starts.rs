@@ -1,5 +1,7 @@
 //! Decides whether an entity starts on this node, or on another leader.
 
+use std::collections::HashSet;
+
 use tokio::time::Instant;
 
 use super::cell::Cell;
@@ -50,6 +52,8 @@ pub(super) struct Starts {
     pub(super) search: LeaderSearch,
     /// Whether such a hand-over is under way. Its drain waits for running work, so entities still start until the pause.
     pub(super) is_passing_on: bool,
+    /// The types and ids of the entities whose next request needs the program to which the group moves.
+    pub(super) for_next_leader: HashSet<(u32, EntityId)>,
     pub(super) leaving: Option<Leaving>,
 }
 
@@ -87,7 +91,9 @@ impl Starts {
         if shard_of(id.as_str(), shards) != shard || !self.owns(&name, shard, id) {
             return Err(NoCell::Refused(Refusal::resharded(&name, shards)));
         }
-        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() && !is_awaited {
+        let needs_next_leader =
+            !self.for_next_leader.is_empty() && self.for_next_leader.contains(&(entity_type, id.clone()));
+        if (needs_next_leader || self.leaving == Some(Leaving::HandOver) && run.has_on_stop()) && !is_awaited {
             return Ok(None);
         }
         if is_singleton {
