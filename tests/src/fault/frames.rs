@@ -122,7 +122,7 @@ mod tests {
         gate.hold(Kind::REPLY);
 
         let reply = frame(Kind::REPLY, &[1; 40]);
-        assert_eq!(pass(&mut frames, &gate, &pieces(&reply).concat()), []);
+        assert!(pass(&mut frames, &gate, &pieces(&reply).concat()).is_empty());
         let other = pieces(&frame(Kind::ENTITY, &[2; 40])).concat();
         assert_eq!(pass(&mut frames, &gate, &other), other);
 
