@@ -30,8 +30,8 @@ use super::runs::{Flow, Verb};
 
 /// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
 ///
-/// Each route has the path `/{type}/{id}/{name}`. Its message and its reply must implement [`JsonSchema`]. For the message of a method,
-/// write `#[message(derive(JsonSchema))]`.
+/// Each route has the path `/{type}/{id}/{name}`. Its message and its reply must implement [`JsonSchema`]. For the messages of methods,
+/// write `#[actor("name", derive(JsonSchema))]`, or `#[message(derive(JsonSchema))]` on a single one.
 ///
 /// `Last` is the message of the last route, to which [`allow`](Self::allow), [`require_key`](Self::require_key) and
 /// [`error_status`](Self::error_status) apply.
