@@ -141,9 +141,7 @@ impl ActorContract {
                     format!("it now handles `{name}` of version {version}. After a rollback, stored messages of this kind wait."),
                 )),
                 Some(before) if before.fits(now, Fit::Same, have_schemas) => None,
-                Some(before) if before.fits(now, Fit::Grows, have_schemas) && !before.gains_variants(now) => {
-                    before.verdict_on_fields(now, name)
-                }
+                Some(before) if before.fits(now, Fit::Grows, have_schemas) && !before.gains_variants(now) => None,
                 Some(before) if before.fits(now, Fit::Grows, have_schemas) => Some((
                     Reversibility::TwoDeploys,
                     format!("`{name}` or its reply has a new variant, which the earlier program cannot read. Send it only while all programs have it."),
@@ -158,6 +156,9 @@ impl ActorContract {
                     format!("`{name}` has other optional fields, and a program drops those that it lacks. Set a field only while all programs have it."),
                 )),
             });
+            // A new variant must not hide the verdict on added fields.
+            let grown = self.messages.get(key).filter(|before| before.fits(now, Fit::Grows, have_schemas));
+            verdicts.extend(grown.and_then(|before| before.verdict_on_fields(now, name)));
             for change in self.messages.get(key).into_iter().flat_map(|before| before.changes_of_flow(now, program)) {
                 verdicts.extend(verdict_on_step(name, &change));
             }

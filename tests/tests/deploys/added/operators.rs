@@ -45,6 +45,35 @@ fn the_contract_judges_messages_replies_and_steps() {
     assert!(with_may_drop.iter().all(|verdict| verdict.reversibility == Reversible), "{with_may_drop:?}");
 }
 
+#[test]
+fn a_new_variant_does_not_hide_an_added_field_of_the_same_message() {
+    macro_rules! desk {
+        ($module:ident, [$($variant:ident),*], $($added:tt)*) => {
+            #[allow(dead_code, unused_variables, reason = "only its contract is used")]
+            mod $module {
+                use casty::prelude::*;
+
+                #[message]
+                pub(super) enum Ending { $($variant),* }
+
+                pub(super) struct Desk;
+
+                #[actor("added.desk")]
+                impl Desk {
+                    #[message]
+                    fn record(&self, ending: Ending, $($added)*) {}
+                }
+            }
+        };
+    }
+    desk!(old, [Won],);
+    desk!(new, [Won, Lost], #[added] tricks: u8);
+
+    let verdicts = Program::of::<old::Desk>().contract().verdicts_to(&Program::of::<new::Desk>().contract());
+    let kinds: Vec<_> = verdicts.iter().map(|verdict| verdict.reversibility).collect();
+    assert_eq!(kinds, [Reversibility::TwoDeploys, UntilUsed], "{verdicts:?}");
+}
+
 #[tokio::test]
 async fn an_import_after_a_rollback_keeps_the_field_or_is_refused() {
     let (cluster, accounts) = deployed(v2::program()).await;
