@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::fmt;
 
 use casty::AskError;
-use casty::durable::{Key, ScanError};
+use casty::durable::{Key, OutcomeError, ScanError};
 use futures_util::FutureExt;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -30,7 +30,7 @@ pub struct Admitted {
     pub(super) key: Option<Key>,
 }
 
-/// Why the function of an [`Endpoint`] has no reply. `?` converts a [`ScanError`], and the [`AskError`] of a handler that cannot fail.
+/// Why the function of an [`Endpoint`] has no reply. `?` converts a [`ScanError`], an [`OutcomeError`], and the [`AskError`] of a handler that cannot fail.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EndpointError<E = Never> {
@@ -49,6 +49,13 @@ impl<E> EndpointError<E> {
     /// Converts the error of a handler that can fail. Its `Err` becomes [`Refused`](Self::Refused).
     pub fn of<F: Into<E>>(error: AskError<F>) -> Self {
         error.into_handler_error().map_or_else(Self::Ask, |error| Self::Refused(error.into()))
+    }
+}
+
+impl<E> From<OutcomeError> for EndpointError<E> {
+    /// The run may have had its effects, so the caller learns that the outcome is unknown.
+    fn from(error: OutcomeError) -> Self {
+        Self::Ask(AskError::Unknown { reason: error.to_string() })
     }
 }
 

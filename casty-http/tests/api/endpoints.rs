@@ -259,3 +259,38 @@ async fn the_document_describes_look_ups_and_functions() {
     assert!(add["responses"]["default"].to_string().contains("TooMany"), "{add}");
     assert!(!document.to_string().contains("Never"));
 }
+
+#[persistent]
+pub struct Parcel {
+    sender: Option<EntityId>,
+}
+
+#[actor("endpoints.parcel", derive(JsonSchema))]
+impl Parcel {
+    fn new(_: EntityId) -> Self {
+        Self { sender: None }
+    }
+
+    #[flow]
+    async fn dispatch(flow: &mut casty::durable::Run<'_, Self>, sender: EntityId) {
+        flow.with("note", |parcel, _| parcel.sender = Some(sender.clone())).await;
+    }
+}
+
+#[tokio::test]
+async fn an_endpoint_that_gets_no_outcome_of_its_run_answers_that_this_is_unknown() {
+    let node = Node::start(config()).await.unwrap();
+    let parcels = node.entities::<Parcel>("parcel").start().await.unwrap();
+    let dispatch = Endpoint::post("parcel", "dispatch", move |request: Admitted, (): ()| {
+        let parcels = parcels.clone();
+        async move {
+            let run = parcels.entity("first").dispatch("ann".into()).await?;
+            Ok::<_, EndpointError>(parcels.outcome(request.id(), run).await?.is_ok())
+        }
+    });
+    let server = serve(Api::new(Auth::none()).endpoint(dispatch)).await;
+
+    assert_eq!(call(server.address, "POST /parcel/first/dispatch", &[], "").await.ok(), "true");
+    let other = call(server.address, "POST /parcel/other/dispatch", &[], "").await;
+    assert_eq!(other.status, 504);
+}

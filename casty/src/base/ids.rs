@@ -13,6 +13,8 @@ use super::stable_hash_parts;
 /// An integer converts to its decimal digits, so `7` and `"7"` name one entity. Ids sort as texts. With the feature `uuid`, a `Uuid`
 /// converts to its lowercase form with hyphens. Pass a `&String` as `name.as_str()`.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schemars", schemars(inline, description = "The id of an entity."))]
 pub struct EntityId(Arc<str>);
 
 /// The name of a node, given by the user or derived from its address: `"node-1"`.
