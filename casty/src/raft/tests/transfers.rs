@@ -162,6 +162,8 @@ async fn the_chunks_behind_a_damaged_one_are_sent_again_and_the_earlier_ones_are
 #[tokio::test(start_paused = true)]
 async fn a_damaged_chunk_is_refused_and_sent_again() {
     let cluster = Cluster::start(MEMORY, compacting()).await;
+    // It gets one chunk at a time. Otherwise the timing of a thread would decide how many follow a damaged one.
+    cluster.net.make_older(key(2));
     cluster.fill().await;
     cluster.net.damage(key(cluster.leader), key(2), 2);
     cluster.rejoin();
