@@ -123,7 +123,7 @@ impl Progress {
         self.is_listed.swap(is_listed, Ordering::Relaxed)
     }
 
-    /// Notes that the cell is about to report a request that needs a newer program.
+    /// Notes that the cell is about to report a request that needs a newer program. No later one may overtake it, in case the group moves.
     pub(super) fn ask_for_verdict(&self) {
         self.awaits_verdict.store(true, Ordering::Release);
     }
@@ -134,14 +134,18 @@ impl Progress {
         self.wake();
     }
 
-    /// Waits until that request is refused, or the cell has to finish.
-    pub(super) async fn verdict(&self) {
+    pub(super) fn awaits_verdict(&self) -> bool {
+        self.awaits_verdict.load(Ordering::Acquire)
+    }
+
+    /// Waits until that request is refused, or the cell has to finish. Returns whether it has to.
+    pub(super) async fn ends_after_verdict(&self) -> bool {
         poll_fn(|cx| {
             self.wake_at_change(cx);
-            let waits = self.awaits_verdict.load(Ordering::Acquire) && !self.is_finishing();
-            if waits { Poll::Pending } else { Poll::Ready(()) }
+            let ends = self.is_finishing();
+            if ends || !self.awaits_verdict() { Poll::Ready(ends) } else { Poll::Pending }
         })
-        .await;
+        .await
     }
 
     /// Returns whether the hook or timer with this id runs now.

@@ -23,7 +23,7 @@ use super::observed::observed;
 use super::recorder::{Committed, Recorder, Records, Stores, Unrecorded, caught, panicked};
 use super::scope::CellScope;
 use super::states::{Begin, End, Kind, Pace, Phase, Then};
-use super::unwinding::{hook_unwound, refusal_after, unwound};
+use super::unwinding::{hook_unwound, may_move_group, refusal_after, start_failed, unwound};
 use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Undelivered, Write, last_sends};
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
@@ -72,8 +72,6 @@ pub(super) struct CellTask {
     asker: Asker,
     /// The message whose handler has passed the gate.
     passed: Option<&'static str>,
-    /// Whether the last request needs a newer program. No later one may overtake it, in case the group moves.
-    awaits_verdict: bool,
     /// The messages of timers since their effects were last known to be released.
     ticks: u32,
     /// The version and the sends after the last of them.
@@ -148,7 +146,6 @@ impl CellTask {
             current: None,
             asker: Asker::Plain,
             passed: None,
-            awaits_verdict: false,
             ticks: 0,
             last_tick: (0, 0),
             handled: 0,
@@ -262,11 +259,8 @@ impl CellTask {
         while self.handle_next().await? {
             self.leave_gate();
             self.shared.may_block.end();
-            if std::mem::take(&mut self.awaits_verdict) {
-                self.shared.progress.verdict().boxed().await;
-                if self.shared.progress.is_finishing() {
-                    return Ok(Some(End::Passivated));
-                }
+            if self.shared.progress.awaits_verdict() && self.shared.progress.ends_after_verdict().boxed().await {
+                return Ok(Some(End::Passivated));
             }
             if self.shared.progress.is_finishing()
                 && *self.finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
@@ -636,13 +630,8 @@ impl CellTask {
             }
             reply => reply,
         };
-        // Only a region has a gate, and can move.
-        if matches!(reply, Reply::Refused(Refusal::NewerEntry(_)))
-            && cause.request().is_some()
-            && self.host.gate().is_some()
-        {
+        if may_move_group(cause, &reply, &*self.host) {
             self.shared.progress.ask_for_verdict();
-            self.awaits_verdict = true;
         }
         self.report(cause, None, reply, Vec::new());
     }
@@ -1003,8 +992,4 @@ impl CellTask {
     fn last_sends(&self) -> Vec<Held> {
         last_sends::watched(self.scope.take(), &self.shared.env, self.id())
     }
-}
-
-fn start_failed(why: impl std::fmt::Display) -> BoxError {
-    format!("on_start failed: {why}").into()
 }

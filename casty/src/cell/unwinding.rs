@@ -1,8 +1,9 @@
-//! Tells a panic of the user's code from its end at a map entry that only a newer program can read.
+//! Tells a failure of the user's code from its end at a value that only a newer program can read or change.
 
 use std::any::Any;
 
 use super::recorder::Unrecorded;
+use super::{Cause, Host, Reply};
 use crate::actor::Failure;
 use crate::base::{BoxError, EntityId, label, line};
 use crate::ledger::Refusal;
@@ -31,4 +32,13 @@ pub(super) fn refusal_after(error: &BoxError, id: &EntityId) -> Refusal {
         Some(entry) => Refusal::NewerEntry(entry.clone()),
         None => Refusal::EntityFailed(format!("`{}`: {}", label(id), line(error))),
     }
+}
+
+/// Returns whether the region may pass a refused request on to a newer program. Other hosts have no gate, and no group to move.
+pub(super) fn may_move_group(cause: Cause, reply: &Reply, host: &dyn Host) -> bool {
+    matches!(reply, Reply::Refused(Refusal::NewerEntry(_))) && cause.request().is_some() && host.gate().is_some()
+}
+
+pub(super) fn start_failed(why: impl std::fmt::Display) -> BoxError {
+    format!("on_start failed: {why}").into()
 }
