@@ -34,6 +34,11 @@ pub(crate) fn take_all(item: &mut DeriveInput) -> syn::Result<Vec<AddedField>> {
         *item = changed;
     } else {
         remove_all(item);
+        // After an error, serde is not derived, so each of its attributes would cause another one.
+        let of_fields = lists_of_fields(&mut item.data).into_iter().flatten().map(|field| &mut field.attrs);
+        for attrs in of_fields.chain([&mut item.attrs]) {
+            attrs.retain(|attr| !attr.path().is_ident("serde"));
+        }
     }
     taken
 }
