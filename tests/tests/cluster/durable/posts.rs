@@ -251,7 +251,7 @@ async fn a_handler_whose_posts_cannot_be_stored_is_undone() {
     let boxes = cluster.entities::<Mailbox>(BOXES).await.remove(0);
     cluster.node(0).entities::<Mailbox>("stored").stored_in("store").start().await.unwrap();
     let write = async |of: &str, to: &str, texts| boxes.entity("eager").write(of.into(), to.into(), texts, false).await;
-    for (entity_type, posts, text) in [("stored", 1, "a database keeps its entities"), (BOXES, 1_025, "1024 posts")] {
+    for (entity_type, posts, text) in [("stored", 1, "a database keeps its entities"), (BOXES, 6_145, "6144 posts")] {
         let refused = write(entity_type, "a", vec![String::new(); posts]).await;
         assert!(matches!(&refused, Err(AskError::Invalid { reason }) if reason.contains(text)), "{refused:?}");
     }
