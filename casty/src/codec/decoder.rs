@@ -18,6 +18,9 @@ use super::stack::Floor;
 /// memory.
 const EMPTY_ITEMS_MAX: usize = 64 << 20;
 
+/// The most structs of a value that has such items and added fields. A struct whose fields are all added takes memory, but no bytes.
+pub(super) const EMPTY_STRUCTS_MAX: u64 = 32_768;
+
 /// Decodes a value at the start of `bytes`, and returns the remaining bytes. Uses the stack down to `floor`.
 pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8], floor: Floor) -> Result<(T, &'de [u8]), ReadError> {
     let mut decoder = Decoder::new(bytes, floor);
@@ -161,6 +164,10 @@ impl<'de> Decoder<'de> {
 
     /// Continues in the value of an added field. Returns `None` if the field has its default.
     fn enter_added(&mut self, mark: &'static str) -> Result<Option<BodyPosition<'de>>> {
+        if self.structs > EMPTY_STRUCTS_MAX && self.empty_items < EMPTY_ITEMS_MAX {
+            return Err(ReadError::malformed("its lists have too many structs in which every field is added"));
+        }
+
         let Some(tail) = &mut self.tail else { return Ok(None) };
         let Some(record) = Mark::parse(mark).and_then(|mark| tail.enter((self.structs, mark.position))) else {
             return Ok(None);

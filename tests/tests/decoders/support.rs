@@ -26,6 +26,7 @@ const OPEN_ENDED: &[&str] = &[
     "relayed",
     "schema",
     "import",
+    "added_fields",
 ];
 
 /// Returns whether no valid body of this decoder begins with another valid body.

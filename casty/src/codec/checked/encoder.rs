@@ -9,6 +9,7 @@ use super::doubt::{Cause, Doubt};
 use super::numbers;
 use crate::codec::added::tail::{FieldRecord, Records, put_tail};
 use crate::codec::added::{Mark, is_zero};
+use crate::codec::decoder::EMPTY_STRUCTS_MAX;
 use crate::codec::schema::{Kind, Node};
 use crate::codec::stack::Floor;
 use crate::codec::write_error::WriteError;
@@ -84,6 +85,11 @@ impl Encoder {
             None => self.doubt(node, Cause::OtherDefault),
         }
         self.out.truncate(outer.begin);
+
+        // The decoder limits structs without bytes, so it has to try such a value.
+        if self.structs > EMPTY_STRUCTS_MAX {
+            self.doubt(node, Cause::Unknown);
+        }
     }
 
     #[cold]

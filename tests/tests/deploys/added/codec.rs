@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use casty::actor::{WireMessage, WireReply};
 use casty::codec::{Bincode, Codec, DecodeError, decode, encode};
 use casty::prelude::*;
+use casty::testkit::{Program, TestCluster};
 use casty_tests::invoice::{full, v1, v2, v3};
 use proptest::prelude::*;
 use proptest::strategy::Strategy;
@@ -165,4 +166,32 @@ fn a_deeply_nested_chain_of_added_fields_is_read() {
     let chain = (0..500).fold(Link { next: None }, |link, _| Link { next: Some(Box::new(link)) });
     let decoded = decode::<Link>(&sent(&chain)).unwrap();
     assert_eq!(std::iter::successors(Some(&decoded), |link| link.next.as_deref()).count(), 501);
+}
+
+#[persistent]
+struct Album {
+    stamps: Vec<v3::Stamp>,
+}
+
+#[actor("added.album")]
+impl Album {
+    fn new(_: EntityId) -> Self {
+        Self { stamps: Vec::new() }
+    }
+
+    #[message]
+    fn add(&mut self, stamps: usize) -> usize {
+        self.stamps.resize(self.stamps.len() + stamps, v3::Stamp::default());
+        self.stamps.len()
+    }
+}
+
+#[tokio::test]
+async fn a_state_with_more_structs_without_bytes_than_the_decoder_takes_is_not_stored() {
+    let cluster = TestCluster::start().program(Program::of::<Album>()).await;
+    let album = cluster.entities::<Album>("album").await.entity("ann");
+    assert_eq!(album.add(32_768).await, Ok(32_768));
+    assert!(album.add(2).await.is_err());
+    cluster.restart().await;
+    assert_eq!(album.add(0).await, Ok(32_768));
 }
