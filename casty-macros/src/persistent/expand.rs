@@ -206,7 +206,7 @@ impl Events {
                 fn replay(&mut self, stored: u32, event: &[u8]) -> ::core::result::Result<(), #casty::StateError> {
                     let event = match stored {
                         #(#upcasts)*
-                        _ => #casty::read_event::<Self, #event>(stored, event)?,
+                        _ => #casty::read_event::<Self, #event, #event>(stored, event, ::core::convert::identity)?,
                     };
                     #casty::EventSourced::apply(self, event);
                     ::core::result::Result::Ok(())

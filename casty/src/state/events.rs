@@ -84,11 +84,11 @@ pub trait Emits {
 }
 
 /// Decodes an event that version `stored` of the layout recorded. Generated code calls this function.
-pub fn read_event<A, E: DeserializeOwned>(stored: u32, bytes: &[u8]) -> Result<E, StateError> {
-    decode_stored(bytes).map_err(|source| StateError::Event { of: type_name::<A>(), stored, source })
+pub fn read_event<A, O: DeserializeOwned, E>(stored: u32, bytes: &[u8], upcast: fn(O) -> E) -> Result<E, StateError> {
+    decode_stored(bytes).map(upcast).map_err(|source| StateError::Event { of: type_name::<A>(), stored, source })
 }
 
-/// Works like [`read_event`] for a version whose events have another type.
+/// Works like [`read_event`] for a version whose events have another type. It fails on an added field that `O` lacks.
 pub fn upcast_event<A, O: DeserializeOwned, E>(stored: u32, bytes: &[u8], upcast: fn(O) -> E) -> Result<E, StateError> {
     let unreadable = |source| StateError::Event { of: type_name::<A>(), stored, source };
     decode_to_convert(bytes).map(upcast).map_err(unreadable)
