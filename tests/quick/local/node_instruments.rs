@@ -197,6 +197,8 @@ async fn report(snapshotter: Snapshotter) {
     let (folder, mut values) = (TempDir::new().unwrap(), Values::default());
     let identity = Identity { node: "node-1".into(), cluster: "casty".to_owned() };
     let stores = Arc::new(DiskStores::open(folder.path(), &identity).unwrap());
+    // Both nodes share one thread. If a busy machine held it up for an election timeout, all entities would start again.
+    let config = |number, size| config(number, size).election_timeout(Duration::from_secs(3));
     let first = node(config(1, 2).groups(8).stores(stores)).await;
     let second = node(config(2, 2).seeds([first.address()])).await;
     ready(&first).await;
