@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::sync::Barrier;
 
 use crate::bank::{Served, config, serve};
-use crate::client::{Response, call, eventually};
+use crate::client::{JSON, Response, call, eventually};
 
 static HANDS_OVER: LazyLock<Barrier> = LazyLock::new(|| Barrier::new(2));
 
@@ -290,7 +290,7 @@ async fn an_endpoint_that_gets_no_outcome_of_its_run_answers_that_this_is_unknow
     });
     let server = serve(Api::new(Auth::none()).endpoint(dispatch)).await;
 
-    assert_eq!(call(server.address, "POST /parcel/first/dispatch", &[], "").await.ok(), "true");
-    let other = call(server.address, "POST /parcel/other/dispatch", &[], "").await;
+    assert_eq!(call(server.address, "POST /parcel/first/dispatch", &[JSON], "").await.ok(), "true");
+    let other = call(server.address, "POST /parcel/other/dispatch", &[JSON], "").await;
     assert_eq!(other.status, 504);
 }
