@@ -19,7 +19,7 @@ const CONFLICTS: [&str; 7] =
 pub(crate) struct AddedField {
     /// Tells its functions from those of the other added fields of the type.
     number: usize,
-    /// What casty's codec learns about the field.
+    /// The text that describes the field to casty's codec.
     mark: String,
     ty: Type,
     /// The user's `serialize_with`.

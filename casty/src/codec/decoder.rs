@@ -30,7 +30,7 @@ pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8], floor: Floor) -> 
 /// Decodes one value, and keeps it. Only this is compiled for each type.
 pub(super) type ReadValue<'f, 'de> = &'f mut dyn FnMut(&mut Decoder<'de>) -> Result<()>;
 
-/// What a type has made of the bytes of a value.
+/// The result of decoding the bytes of a value.
 #[derive(Debug)]
 pub(super) struct Reading<'de> {
     /// The number of bytes that belong neither to the body nor to a tail.

@@ -52,7 +52,7 @@ impl<'a> TailReader<'a> {
     }
 }
 
-/// What becomes of the added fields that a type lacks.
+/// The rule for the added fields that a type lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::codec) enum UnknownRule {
     /// The value is read without them.

@@ -1,4 +1,4 @@
-//! What contracts say about added fields, and what exports and imports do with them.
+//! Added fields in contracts, exports and imports.
 
 use casty::contract::Reversibility::{self, OneWay, Reversible, UntilUsed};
 use casty::monitor::{ExportSummary, JsonLines};

@@ -86,7 +86,7 @@ async fn sends_that_the_old_program_cannot_apply_reach_an_updated_node_in_their_
     }
 }
 
-/// What the clients know of the entry of one account.
+/// The clients' counts for the entry of one account.
 #[derive(Default)]
 struct Known {
     /// The additions that were answered, and those that were tried.
