@@ -176,6 +176,9 @@ impl Level {
     /// The level from which nodes have marks, and a damaged node may repair itself.
     pub(crate) const MARKS: u16 = 5;
 
+    /// The level from which a synced journal has two halves, and grows with its file.
+    pub(crate) const JOURNAL_HALVES: u16 = 5;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -27,7 +27,7 @@ pub struct RaftSettings {
     pub log_entries_kept: u64,
     /// The state is saved after this many bytes of changed rows, even if the log is still short. This keeps each save
     /// small, and also the amount of state that is only in memory. At four times this size, the group applies nothing
-    /// until the state is saved.
+    /// until the state is saved. With the default, a file of several gigabytes waits for up to three times as much.
     pub checkpoint_bytes: u64,
     /// The size of a snapshot chunk, in bytes. A row that is larger than this gets its own chunk.
     pub snapshot_chunk_bytes: usize,

@@ -52,6 +52,12 @@ pub trait SnapshotStore: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the changed rows are too few for a snapshot, because each one costs much in so large a store.
+    #[doc(hidden)]
+    fn prefers_larger_save(&self) -> bool {
+        false
+    }
+
     /// Returns whether the node has so many changed rows that a group has to wait for the snapshot that it saves.
     #[doc(hidden)]
     fn is_out_of_memory(&self) -> bool {

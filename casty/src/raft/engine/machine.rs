@@ -111,7 +111,7 @@ impl MachineAdapter {
                 responder.send(output);
             }
             if let Some(store) = &self.replica.snapshots
-                && (state.machine.unsaved_bytes() >= self.checkpoint_bytes || store.wants_save(self.applied_bytes))
+                && (self.has_enough_changes(&**store, &state) || store.wants_save(self.applied_bytes))
             {
                 self.checkpoint(&*store.clone(), &state).await?;
             }
@@ -162,6 +162,19 @@ impl MachineAdapter {
         });
         try_join_all(readers).await.map_err(io::Error::other)?;
         Ok(())
+    }
+
+    /// Returns whether so many rows have changed that they should be saved.
+    fn has_enough_changes(&self, store: &dyn SnapshotStore, state: &State) -> bool {
+        let unsaved = state.machine.unsaved_bytes();
+        if unsaved < self.checkpoint_bytes {
+            return false;
+        }
+
+        // Only the default follows the store, and leaves room to apply entries during the save.
+        let is_default = self.checkpoint_bytes == RaftSettings::default().checkpoint_bytes;
+        let may_wait = is_default && unsaved < self.checkpoint_bytes * (UNSAVED_CHECKPOINTS_MAX - 1);
+        !(may_wait && store.prefers_larger_save())
     }
 
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many

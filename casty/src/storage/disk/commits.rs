@@ -10,10 +10,11 @@ use redb::{Durability, ReadTransaction, StorageBackend, WriteTransaction};
 use super::StoreError;
 use super::changes::Tables;
 use super::file::StoreFile;
-use super::frames::{self, JOURNAL};
+use super::frames::{self, FramePlace, JOURNAL};
 use super::free_space::Space;
+use super::journal_layout::JournalLayout;
 use super::lazy_journal::LazyJournal;
-use super::synced_journal::{Backlog, JournalFolder, SYNCED_JOURNAL_BYTES, SyncedJournal};
+use super::synced_journal::{Backlog, JournalFolder, SyncedJournal};
 use super::tables;
 use super::unsynced::{self, LastRun, Marker};
 use super::work::Work;
@@ -74,26 +75,50 @@ impl StoreFile {
             Err(why) => return Err(StoreError::Io { file: self.path().to_owned(), why: why.into() }),
         };
 
+        let layout = JournalLayout::of_length(journal.len() as u64).filter(|_| epoch.is_synced);
+        let first = layout.map_or(FramePlace::first(epoch.number), |layout| layout.first(epoch.number));
+        let present = self.guarded(|_| Ok(frames::read(&journal, first)?))?;
+        let next = match layout.filter(|layout| layout.has_halves()) {
+            Some(layout) => Some(self.guarded(|_| Ok(frames::read(&journal, layout.first(epoch.number + 1))?))?),
+            None => None,
+        };
+
+        // Frames of the next epoch are in order only if the journal has turned, which the first of them says.
+        let has_turned = next.as_ref().is_some_and(|next| next.continues.is_some());
         let stamp = frames::stamp_in(&journal);
-        if stamp.max(frames::first_in(&journal).map(|first| first.epoch)) > Some(epoch.number) {
+        let latest = frames::latest_in(&journal).map(|first| first.epoch);
+        if stamp > Some(epoch.number) || latest > Some(epoch.number + u64::from(has_turned)) {
             // Votes may be missing too, so the node must not even ask the others.
             let why = "it lacks its latest writes, because its journal is of a later time".to_owned();
             return Err(self.damage.error(self.path(), why));
         }
 
-        let (work, end) = self.guarded(|_| Ok(frames::read(&journal, epoch.number)?))?;
         // Frames of the present epoch show that the marker is lost.
+        let mut work = present.work;
         if !is_expected && work.is_empty() {
             return Ok(None);
         }
 
-        let is_damaged = if epoch.is_synced {
+        let has_gap = |end: FramePlace| {
+            let room = layout.map_or(journal.len(), |layout| layout.end(end.epoch) as usize);
+            end.is_followed_in(&journal[..room])
+        };
+        let mut is_damaged = if epoch.is_synced {
             // A loss of power tears only the last frame, which was not acknowledged. Anything else is damage.
-            journal.len() as u64 != SYNCED_JOURNAL_BYTES || stamp < epoch.stamp || end.is_followed_in(&journal)
+            layout.is_none() || stamp < epoch.stamp || has_gap(present.end)
         } else {
             // A loss of power can leave any gap in a lazy journal, but a kill leaves none.
-            last_run == LastRun::Killed && end.is_followed_in(&journal)
+            last_run == LastRun::Killed && has_gap(present.end)
         };
+        match next {
+            // The last frames before the turn are missing, and later entries would leave a gap in their logs.
+            Some(next) if next.continues.is_some_and(|offset| offset != present.end.offset) => is_damaged = true,
+            Some(next) => {
+                is_damaged |= has_gap(next.end);
+                work.extend(next.work);
+            }
+            None => {}
+        }
         let may_lack_writes = is_damaged || !epoch.is_synced && last_run != LastRun::Killed;
         Ok(Some(Leftovers { work, was_synced: epoch.is_synced, is_damaged, may_lack_writes }))
     }
@@ -122,6 +147,10 @@ impl StoreFile {
             // The marker stays, so another loss of power during this start must not look like one of a lazy journal.
             let is_synced = *was_synced && syncs_frames && !may_lack_writes;
             drop(tables);
+            if *was_synced {
+                // After a turn, the journal has frames of the next epoch too.
+                tables::begin_next_epoch(&write, false)?;
+            }
             tables::begin_next_epoch(&write, is_synced)?;
             Ok(write.commit()?)
         })
@@ -136,14 +165,39 @@ impl StoreFile {
         Ok(has_begun)
     }
 
-    fn begin_if_allowed(&self, journal: &SyncedJournal) -> Result<(), StoreError> {
-        if !journal.may_begin() || self.read(tables::read_level)?.is_none_or(|(level, _)| level < Level::SYNCED_JOURNAL)
-        {
-            return Ok(());
+    /// Returns the layout with which the journal has to begin, because it has not begun or is too small.
+    fn due_layout(&self, journal: &SyncedJournal) -> Result<Option<JournalLayout>, StoreError> {
+        if journal.has_failed() {
+            return Ok(None);
         }
+
+        let layout = match self.read(tables::read_level)?.map_or(0, |(level, _)| level) {
+            ..Level::SYNCED_JOURNAL => return Ok(None),
+            Level::SYNCED_JOURNAL..Level::JOURNAL_HALVES => JournalLayout::UNDIVIDED,
+            // A backlog shares its entries with the logs, whose budget is half that of the cache.
+            Level::JOURNAL_HALVES.. => {
+                JournalLayout::beside_file(self.bytes().unwrap_or(0), self.cache_bytes as u64 / 2)
+            }
+        };
+        let is_due = match journal.layout() {
+            Some(present) => present < layout && self.space() == Space::Enough,
+            None => true,
+        };
+        Ok(is_due.then_some(layout))
+    }
+
+    /// Returns whether the journal has to grow. It does so after the next transaction that it takes no frames beside.
+    pub(super) fn has_outgrown(&self, journal: &SyncedJournal) -> bool {
+        // If the read fails, that transaction fails too.
+        self.due_layout(journal).map_or(true, |layout| layout.is_some())
+    }
+
+    /// Begins the journal, or lets it grow. The file must need no frame.
+    fn begin_if_allowed(&self, journal: &SyncedJournal) -> Result<(), StoreError> {
+        let Some(layout) = self.due_layout(journal)? else { return Ok(()) };
         // The last space is for entries and votes.
         if self.space() == Space::Enough {
-            journal.begin(self.read(tables::read_epoch)?.number);
+            journal.begin(self.read(tables::read_epoch)?, layout);
             self.journal_errors.fetch_add(u64::from(!journal.has_begun()), Ordering::Relaxed);
         }
         // The marker is there before the file expects synced frames. Each release that finds it begins a new epoch, so lazy frames are
@@ -199,6 +253,33 @@ impl StoreFile {
                 self.commit(write)
             },
         )
+    }
+
+    /// Writes the backlog of a journal that has [turned](SyncedJournal::turn), and work on which no frame relies. The journal may take
+    /// frames meanwhile. The caller holds `writing`.
+    pub(super) fn write_after_turn(
+        &self,
+        journal: &SyncedJournal,
+        backlog: &Backlog,
+        work: &[&Work],
+    ) -> Result<Vec<Work>, StoreError> {
+        let change = |tables: &mut Tables<'_>| {
+            tables.append_all(backlog)?;
+            apply(tables, work.iter().copied())
+        };
+        self.transact(change, |mut write, _| {
+            make_recoverable(&mut write);
+            journal.end_turn(self.commit_next_epoch(write, true)?);
+            Ok(())
+        })
+    }
+
+    /// Returns the size of a transaction beside which its list of free pages hardly counts. It grows with the file.
+    pub(super) fn worthwhile_bytes(&self) -> u64 {
+        match &self.journal {
+            Journal::Synced(journal) => journal.epoch_bytes(),
+            Journal::None | Journal::Lazy(_) => 0,
+        }
     }
 
     /// Returns whether the journal has taken some work. An error is counted, and logged ever more rarely.
@@ -262,9 +343,7 @@ impl StoreFile {
         // In this order, an entry cannot move from the backlog to the file unseen.
         let mut backlog = journal.backlog();
         self.read(|file| {
-            if tables::read_epoch(file)?.number != backlog.epoch {
-                backlog.appends.clear();
-            }
+            backlog.advance_to(tables::read_epoch(file)?.number);
             read(file, &backlog)
         })
     }

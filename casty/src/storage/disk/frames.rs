@@ -1,7 +1,8 @@
 //! The format of the journal.
 //!
 //! The journal is a row of frames, each with the work of one write. When the file is synced, the journal begins again from the start, with
-//! the next epoch. The file contains the epoch of the frames that it does not have yet. All other frames are outdated.
+//! the next epoch. The file contains the epoch of the frames that it does not have yet. All other frames are outdated, except in a
+//! journal [with two halves](super::journal_layout): there, frames of the next epoch may *continue* those of the file's epoch.
 
 use std::io;
 
@@ -10,6 +11,7 @@ use redb::StorageError;
 use serde::{Deserialize, Serialize};
 
 use super::changes::kind_of;
+use super::journal_layout::JournalLayout;
 use super::tables::payload_of;
 use super::work::Work;
 use crate::base::{GroupId, stable_hash_parts};
@@ -42,6 +44,17 @@ enum Change {
     SetLevel(u16, String),
     /// The term and the index of a forgotten entry.
     Forgotten(u16, u64, u64),
+    /// Begins an epoch that did not wait for its transaction. The frames of the epoch before it end at this offset.
+    Continues(u64),
+}
+
+/// The whole frames of an epoch.
+pub(super) struct EpochFrames {
+    pub(super) work: Vec<Work>,
+    /// The place of the first frame that is not whole.
+    pub(super) end: FramePlace,
+    /// Where the frames of the epoch before end, if these continue them.
+    pub(super) continues: Option<u64>,
 }
 
 impl FramePlace {
@@ -49,9 +62,11 @@ impl FramePlace {
         Self { epoch, offset: 0 }
     }
 
-    /// Returns the frame that has this work. It is empty if a file without the work is complete too.
-    pub(super) fn frame<'a>(self, work: impl Iterator<Item = &'a Work>) -> io::Result<Vec<u8>> {
-        let changes: Vec<_> = work.filter_map(Change::of).collect();
+    /// Returns the frame that has this work. It is empty if a file without the work is complete too. `continues` is where the frames
+    /// of the epoch before end, if the file may still lack them.
+    pub(super) fn frame<'a>(self, continues: Option<u64>, work: impl Iterator<Item = &'a Work>) -> io::Result<Vec<u8>> {
+        let mut changes: Vec<_> = work.filter_map(Change::of).collect();
+        changes.extend(continues.map(Change::Continues));
         if changes.is_empty() {
             return Ok(Vec::new());
         }
@@ -84,17 +99,20 @@ impl FramePlace {
     }
 }
 
-/// Returns the work in the frames of this epoch, and the place of the first frame that is not whole.
-pub(super) fn read(journal: &[u8], epoch: u64) -> Result<(Vec<Work>, FramePlace), StorageError> {
-    let (mut work, mut place) = (Vec::new(), FramePlace::first(epoch));
-    while let Some(content) = place.content_in(journal) {
+/// Reads the frames of an epoch, from the place of its first one.
+pub(super) fn read(journal: &[u8], first: FramePlace) -> Result<EpochFrames, StorageError> {
+    let mut frames = EpochFrames { work: Vec::new(), end: first, continues: None };
+    while let Some(content) = frames.end.content_in(journal) {
         let unknown = |why| StorageError::Corrupted(format!("its journal cannot be decoded: {why}"));
         for change in decode::<Vec<Change>>(content).map_err(unknown)? {
-            work.push(change.into_work()?);
+            if let Change::Continues(offset) = change {
+                frames.continues = Some(offset);
+            }
+            frames.work.extend(change.into_work()?);
         }
-        place.offset += (HEADER + content.len()) as u64;
+        frames.end.offset += (HEADER + content.len()) as u64;
     }
-    Ok((work, place))
+    Ok(frames)
 }
 
 /// Returns the end of a synced journal that is created in this epoch. It tells the journal from a blank file, and from an earlier one.
@@ -108,16 +126,21 @@ pub(super) fn stamp_in(journal: &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(*end.first_chunk()?)).filter(|epoch| stamp(*epoch) == end)
 }
 
-/// Returns the place of the first frame, if it is whole.
-pub(super) fn first_in(journal: &[u8]) -> Option<FramePlace> {
-    let first = FramePlace::first(u64::from_le_bytes(*journal.get(8..)?.first_chunk()?));
-    first.content_in(journal).map(|_| first)
+/// Returns the place of the first frame of the latest epoch, among the first frames that are whole.
+pub(super) fn latest_in(journal: &[u8]) -> Option<FramePlace> {
+    let layout = JournalLayout::of_length(journal.len() as u64).unwrap_or(JournalLayout::UNDIVIDED);
+    let whole_at = |offset: u64| {
+        let epoch = u64::from_le_bytes(*journal.get(offset as usize + 8..)?.first_chunk()?);
+        let first = FramePlace { epoch, offset };
+        first.content_in(journal).map(|_| first)
+    };
+    [0, layout.first(1).offset].into_iter().filter_map(whole_at).max_by_key(|first| first.epoch)
 }
 
-/// Returns where the frames end that have the epoch of the first one.
+/// Returns where the frames of the latest epoch end.
 #[cfg(feature = "testkit")]
 pub(super) fn ends(journal: &[u8]) -> Vec<u64> {
-    let Some(mut place) = first_in(journal) else { return Vec::new() };
+    let Some(mut place) = latest_in(journal) else { return Vec::new() };
     let mut ends = Vec::new();
     while let Some(content) = place.content_in(journal) {
         place.offset += (HEADER + content.len()) as u64;
@@ -150,8 +173,8 @@ impl Change {
         }
     }
 
-    fn into_work(self) -> Result<Work, StorageError> {
-        Ok(match self {
+    fn into_work(self) -> Result<Option<Work>, StorageError> {
+        Ok(Some(match self {
             Self::Append(group, entries) => {
                 let entry = |(term, index, kind, payload): (u64, u64, u8, Bytes)| {
                     Ok(LogEntry { at: LogPosition { term, index }, payload: payload_of(kind, &payload)? })
@@ -163,6 +186,7 @@ impl Change {
             Self::Record(record) => Work::Record(record),
             Self::SetLevel(level, release) => Work::SetLevel(level, release),
             Self::Forgotten(group, term, index) => Work::Forgotten(GroupId(group), LogPosition { term, index }),
-        })
+            Self::Continues(_) => return Ok(None),
+        }))
     }
 }

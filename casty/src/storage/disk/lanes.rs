@@ -35,6 +35,8 @@ pub(super) struct Lanes {
     urgent: VecDeque<Queued>,
     /// The next lane to serve is first.
     bulk: [BulkLane; 2],
+    /// The size in bytes after which a transaction takes no more rows.
+    rows_bytes: u64,
 }
 
 /// A lane for work that takes long.
@@ -85,11 +87,18 @@ impl Lanes {
             if batch.ahead.as_ref().is_some_and(ReadAhead::is_slow) {
                 // The pages of later work are not read yet.
                 batch.queued.extend(bulk.queue.pop_front());
+            } else if bulk.lane == Lane::Rows {
+                batch.fill(&mut bulk.queue, self.rows_bytes);
             } else {
                 batch.fill(&mut bulk.queue, BULK_BYTES);
             }
         }
         (batch.urgent || batch.bulk.is_some()).then_some(batch)
+    }
+
+    /// Lets a transaction take more rows, because a large file makes each one expensive. They arrive in order, so they fill few pages.
+    pub(super) fn set_worthwhile_bytes(&mut self, bytes: u64) {
+        self.rows_bytes = BULK_BYTES.max(bytes / 2);
     }
 
     /// Takes all entries and votes, to write them during the transaction of a batch.
@@ -139,7 +148,7 @@ impl Lanes {
 impl Default for Lanes {
     fn default() -> Self {
         let bulk = |lane| BulkLane { lane, queue: VecDeque::new(), paused_until: None, ahead: None };
-        Self { urgent: VecDeque::new(), bulk: [Lane::Snapshots, Lane::Rows].map(bulk) }
+        Self { urgent: VecDeque::new(), bulk: [Lane::Snapshots, Lane::Rows].map(bulk), rows_bytes: BULK_BYTES }
     }
 }
 
@@ -152,6 +161,11 @@ impl BulkLane {
 }
 
 impl Batch {
+    /// Returns a batch of work that was part of another one.
+    pub(super) fn of(queued: Vec<Queued>) -> Self {
+        Self { queued, ..Self::default() }
+    }
+
     /// Returns the position of the bulk work, if it takes long and changes no log.
     pub(super) fn long_checkpoints(&self) -> Option<usize> {
         let first = self.queued.iter().position(|queued| queued.work.lane() != Lane::Urgent)?;
@@ -161,6 +175,11 @@ impl Batch {
             changed += rows.iter().flat_map(|rows| &rows.layers).map(|layer| layer.len()).sum::<usize>();
         }
         (changed >= LONG_ROWS).then_some(first)
+    }
+
+    /// Removes the entries from the batch, and returns them.
+    pub(super) fn take_entries(&mut self) -> Vec<Queued> {
+        self.queued.extract_if(.., |queued| matches!(queued.work, Work::Append(..))).collect()
     }
 
     /// Returns the approximate number of bytes that the batch writes.

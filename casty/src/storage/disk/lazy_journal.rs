@@ -55,7 +55,7 @@ impl LazyJournal {
             return Ok(false);
         }
         written.bytes += bytes;
-        let Ok(frame) = written.next.frame(work.clone()) else { return Ok(false) };
+        let Ok(frame) = written.next.frame(None, work.clone()) else { return Ok(false) };
         if frame.is_empty() {
             return Ok(true);
         }

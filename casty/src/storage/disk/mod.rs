@@ -21,6 +21,7 @@ mod frames;
 mod free_space;
 mod full_disk;
 mod identity;
+mod journal_layout;
 mod known_pages;
 mod lanes;
 mod lazy_journal;

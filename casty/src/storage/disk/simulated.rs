@@ -156,8 +156,9 @@ impl SimulatedDisk {
         let mut bytes = self.journal.0.lock().bytes.clone();
         // Damage to the last frame looks like a write that was never acknowledged.
         let Some(&end) = frames::ends(&bytes).iter().rev().nth(1).filter(|_| !self.is_lazy) else { return };
+        let start = frames::latest_in(&bytes).map_or(0, |first| first.offset);
         let mut rng = StdRng::seed_from_u64(seed);
-        bytes[rng.random_range(0..end) as usize] ^= 1 << rng.random_range(0..8);
+        bytes[rng.random_range(start..end) as usize] ^= 1 << rng.random_range(0..8);
         self.journal = SimulatedFile::with(bytes);
         self.is_damaged = true;
     }
@@ -196,6 +197,11 @@ impl SimulatedDisk {
         for file in self.files() {
             file.finish_syncs().await;
         }
+    }
+
+    /// Waits until the syncs of the journal are complete, although those of the file may not be.
+    pub(super) async fn finish_journal_syncs(&self) {
+        self.journal.finish_syncs().await;
     }
 
     /// Kills the process, and returns the disk as the next process finds it, with all writes.

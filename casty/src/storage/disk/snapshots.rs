@@ -103,6 +103,12 @@ impl SnapshotStore for DiskSnapshots {
         table().is_some_and(|table| table.read().unqueued_memory() > share)
     }
 
+    fn prefers_larger_save(&self) -> bool {
+        let Ok(file) = self.writer.file() else { return false };
+        let table = self.newest.lock().table.as_ref().and_then(Weak::upgrade);
+        table.is_some_and(|table| table.read().bytes_to_save() < file.worthwhile_bytes())
+    }
+
     fn is_out_of_memory(&self) -> bool {
         // A save may wait for space without end. The node takes no new writes meanwhile.
         self.writer.memory.has_too_many_rows() && self.writer.space() == Space::Enough

@@ -28,6 +28,9 @@ const MEASURED_BYTES: usize = 1 << 20;
 /// The memory that a changed row takes besides its key and its value, in bytes.
 const ROW_OVERHEAD: u64 = 80;
 
+/// What saving a row is taken to write besides the row. It is a whole page if rows are scattered, and nothing if they are neighbours.
+const SAVED_ROW_BYTES: u64 = 1 << 10;
+
 /// A row that was put (`Some`) or deleted.
 type Changed = Option<Box<[u8]>>;
 
@@ -204,6 +207,11 @@ impl DiskTable {
     pub(super) fn unqueued_memory(&self) -> u64 {
         let frozen = self.layers.iter().filter(|layer| !layer.queued).map(|layer| layer.charge.get());
         self.charge.get() + frozen.sum::<u64>()
+    }
+
+    /// Estimates what a snapshot would write for the changes since the last freeze.
+    pub(super) fn bytes_to_save(&self) -> u64 {
+        self.bytes + SAVED_ROW_BYTES * self.changes.len() as u64
     }
 
     fn update_charge(&mut self) {

@@ -3,28 +3,23 @@
 //! A transaction of redb writes several pages of a tree, and a frame takes one small write. So entries are acknowledged from a synced
 //! frame, and wait in a backlog for the next transaction. All other work gets a synced transaction at once. In particular, no vote is ever
 //! only in the journal, so a node whose journal is damaged can still ask the other replicas for what it has lost.
+//!
+//! A journal with two halves can *turn*: the frames of the next epoch go to the other half, while a transaction takes the backlog.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use redb::StorageBackend;
 
 use super::frames::{self, FramePlace};
+use super::journal_layout::{JournalLayout, PAGE_BYTES};
+use super::tables::Epoch;
 use super::unsynced::Marker;
 use super::work::Work;
 use crate::base::{GroupId, line};
 use crate::storage::LogEntry;
-
-/// The size of the journal in bytes. Writes wait for the transaction that takes a whole backlog, so it is small.
-pub(super) const SYNCED_JOURNAL_BYTES: u64 = 1 << 20;
-
-/// The size of the writes that fill a new journal. After larger ones, Linux caches the file in larger pieces, and each sync of a frame
-/// handles a whole piece.
-const PAGE_BYTES: usize = 4_096;
-
-/// Where the frames end. The last page has the stamp, so that no write of a frame touches it.
-const FRAMES_END: u64 = SYNCED_JOURNAL_BYTES - PAGE_BYTES as u64;
 
 /// The file of the journal, or the lack of one.
 pub(super) trait JournalFolder: Send + Sync {
@@ -50,12 +45,17 @@ pub(super) struct SyncedJournal {
     backlog: Mutex<Backlog>,
     /// Whether the file could not be created.
     has_failed: AtomicBool,
+    /// The room of an epoch, for readers that must not wait for a sync.
+    epoch_bytes: AtomicU64,
 }
 
 struct Open {
     file: Box<dyn StorageBackend>,
+    layout: JournalLayout,
     /// Where the next frame begins. `None` until the file has recorded that its frames are synced.
     next: Option<FramePlace>,
+    /// Where the frames of the epoch before end, between a turn and the next frame.
+    continues: Option<u64>,
     marker: Option<Marker>,
     /// The epoch in the stamp.
     stamp: u64,
@@ -66,21 +66,52 @@ struct Open {
 pub(super) struct Backlog {
     /// The file lacks the entries as long as it has this epoch.
     pub(super) epoch: u64,
-    pub(super) appends: Vec<(GroupId, Vec<LogEntry>)>,
+    pub(super) appends: Vec<(GroupId, Arc<[LogEntry]>)>,
+    /// During a turn: how many of the appends belong to that epoch. The others belong to the next one.
+    turned_at: Option<usize>,
 }
 
-fn zero_frames(file: &dyn StorageBackend) -> io::Result<()> {
-    (0..FRAMES_END).step_by(PAGE_BYTES).try_for_each(|offset| file.write(offset, &[0; PAGE_BYTES]))
+impl Backlog {
+    /// Keeps only the entries that a file of this epoch lacks.
+    pub(super) fn advance_to(&mut self, epoch: u64) {
+        if epoch == self.epoch {
+            return;
+        }
+
+        let turned_at = self.turned_at.take().filter(|_| epoch == self.epoch + 1);
+        self.appends.drain(..turned_at.unwrap_or(self.appends.len()));
+        self.epoch = epoch;
+    }
+}
+
+fn zero_frames(file: &dyn StorageBackend, layout: JournalLayout) -> io::Result<()> {
+    (0..layout.last_page()).step_by(PAGE_BYTES).try_for_each(|offset| file.write(offset, &[0; PAGE_BYTES]))
+}
+
+fn write_stamp(file: &dyn StorageBackend, layout: JournalLayout, epoch: u64) -> io::Result<()> {
+    let stamp = frames::stamp(epoch);
+    file.write(layout.last_page(), &[&[0; PAGE_BYTES][stamp.len()..], &stamp].concat())?;
+    file.sync_data()
 }
 
 impl SyncedJournal {
     pub(super) fn new(folder: Box<dyn JournalFolder>) -> Self {
-        Self { folder, open: Mutex::default(), backlog: Mutex::default(), has_failed: AtomicBool::new(false) }
+        Self {
+            folder,
+            open: Mutex::default(),
+            backlog: Mutex::default(),
+            has_failed: AtomicBool::new(false),
+            epoch_bytes: AtomicU64::new(0),
+        }
     }
 
-    /// Prepares the file of the journal, while the store's file has this epoch. If that fails, each write goes on getting a transaction.
-    pub(super) fn begin(&self, epoch: u64) {
-        match self.create(epoch) {
+    /// Prepares the file of the journal, while the store's file has this epoch and needs no frame. If that fails, each write gets a
+    /// transaction.
+    pub(super) fn begin(&self, epoch: Epoch, layout: JournalLayout) {
+        // A journal that grows is open already, and has locked its file.
+        drop(self.open.lock().take());
+        self.epoch_bytes.store(layout.epoch_bytes(), Ordering::Relaxed);
+        match self.create(epoch, layout) {
             Ok(open) => *self.open.lock() = Some(open),
             Err(error) => {
                 tracing::warn!(
@@ -96,19 +127,42 @@ impl SyncedJournal {
     }
 
     /// Writes the whole file once. Later syncs then need neither space nor a change of the file's length.
-    fn create(&self, epoch: u64) -> io::Result<Open> {
+    fn create(&self, epoch: Epoch, layout: JournalLayout) -> io::Result<Open> {
         let file = self.folder.open()?;
-        file.set_len(SYNCED_JOURNAL_BYTES)?;
-        zero_frames(&*file)?;
-        // An earlier stamp stays until this write, so a loss of power meanwhile leaves no doubt.
-        let stamp = frames::stamp(epoch);
-        file.write(FRAMES_END, &[&[0; PAGE_BYTES][stamp.len()..], &stamp].concat())?;
-        file.sync_data()?;
-        Ok(Open { file, next: None, marker: self.folder.mark()?, stamp: epoch })
+        // The journal always ends with a stamp that the store's file accepts, so a loss of power meanwhile leaves no doubt.
+        if let Some(earlier) = epoch.stamp.filter(|_| epoch.is_synced)
+            && file.len()? != layout.bytes()
+        {
+            write_stamp(&*file, layout, earlier)?;
+        }
+
+        file.set_len(layout.bytes())?;
+        zero_frames(&*file, layout)?;
+        write_stamp(&*file, layout, epoch.number)?;
+        Ok(Open { file, layout, next: None, continues: None, marker: self.folder.mark()?, stamp: epoch.number })
     }
 
-    pub(super) fn may_begin(&self) -> bool {
-        !self.has_begun() && !self.has_failed.load(Ordering::Relaxed)
+    /// Returns whether the file could not be created.
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Relaxed)
+    }
+
+    /// Returns the layout, if the journal has begun.
+    pub(super) fn layout(&self) -> Option<JournalLayout> {
+        self.open.lock().as_ref().map(|open| open.layout)
+    }
+
+    /// Returns the room of an epoch, without waiting for a sync.
+    pub(super) fn epoch_bytes(&self) -> u64 {
+        self.epoch_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the size of the present epoch's frames, if the journal can [turn](Self::turn).
+    pub(super) fn bytes_to_turn(&self) -> Option<u64> {
+        let open = self.open.lock();
+        let open = open.as_ref().filter(|open| open.layout.has_halves())?;
+        let next = open.next?;
+        Some(next.offset - open.layout.first(next.epoch).offset)
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -124,24 +178,29 @@ impl SyncedJournal {
     /// journal is full. It needs one after an error too.
     pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> io::Result<bool> {
         let mut open = self.open.lock();
-        let Some(Open { file, next, .. }) = &mut *open else { return Ok(false) };
-        // After any refusal, no frame follows in this epoch. A sync that has failed may have dropped data that a later one would not write.
-        let Some(place) = next.take() else { return Ok(false) };
-        let fits = |bytes: u64| place.offset + bytes <= FRAMES_END;
+        let Some(open) = &mut *open else { return Ok(false) };
+        let Some(place) = open.next else { return Ok(false) };
+        let fits = |bytes: u64| place.offset + bytes <= open.layout.end(place.epoch);
         let belongs = |work: &Work| matches!(work, Work::Append(..)) && !work.is_promise();
         if !work.clone().all(belongs) || !fits(work.clone().map(Work::bytes).sum()) {
             return Ok(false);
         }
-        let Some(frame) = place.frame(work.clone()).ok().filter(|frame| fits(frame.len() as u64)) else {
+        let Some(frame) = place.frame(open.continues, work.clone()).ok().filter(|frame| fits(frame.len() as u64))
+        else {
             return Ok(false);
         };
-        file.write(place.offset, &frame)?;
-        file.sync_data()?;
-        *next = Some(FramePlace { offset: place.offset + frame.len() as u64, ..place });
+
+        // After an error, no frame follows in this epoch. A sync that has failed may have dropped data that a later one would not write.
+        open.next = None;
+        open.continues = None;
+        open.file.write(place.offset, &frame)?;
+        open.file.sync_data()?;
+        open.next = Some(FramePlace { offset: place.offset + frame.len() as u64, ..place });
+
         let mut backlog = self.backlog.lock();
         for work in work {
             if let Work::Append(group, entries) = work {
-                backlog.appends.push((*group, entries.clone()));
+                backlog.appends.push((*group, entries.as_slice().into()));
             }
         }
         Ok(true)
@@ -152,11 +211,33 @@ impl SyncedJournal {
         self.backlog.lock().clone()
     }
 
+    /// Lets further frames go to the other half, in the next epoch. Returns the backlog that the transaction of that epoch has to take,
+    /// or `None` if the journal cannot turn.
+    pub(super) fn turn(&self) -> Option<Backlog> {
+        let mut open = self.open.lock();
+        let open = open.as_mut().filter(|open| open.layout.has_halves())?;
+        let end = open.next?;
+        open.next = Some(open.layout.first(end.epoch + 1));
+        open.continues = Some(end.offset);
+
+        let mut backlog = self.backlog.lock();
+        debug_assert!(backlog.epoch == end.epoch && backlog.turned_at.is_none(), "the file needs the other half");
+        backlog.turned_at = Some(backlog.appends.len());
+        Some(backlog.clone())
+    }
+
+    /// Ends a turn, because the file has reached this epoch.
+    pub(super) fn end_turn(&self, epoch: u64) {
+        self.backlog.lock().advance_to(epoch);
+    }
+
     /// Begins again from the start, because the file has the backlog, and expects synced frames of this epoch.
     pub(super) fn restart(&self, epoch: u64) {
-        *self.backlog.lock() = Backlog { epoch, appends: Vec::new() };
+        *self.backlog.lock() = Backlog { epoch, ..Backlog::default() };
         if let Some(open) = &mut *self.open.lock() {
-            open.next = Some(FramePlace::first(epoch));
+            open.next = Some(open.layout.first(epoch));
+            // This transaction may have a vote, so a file without it must not pass for complete.
+            open.continues = None;
         }
     }
 
@@ -164,11 +245,12 @@ impl SyncedJournal {
     pub(super) fn wipe(&self) -> io::Result<()> {
         let mut open = self.open.lock();
         // An earlier process may have left a file.
-        let Some(Open { file, next, .. }) = &mut *open else { return self.folder.remove() };
+        let Some(Open { file, layout, next, .. }) = &mut *open else { return self.folder.remove() };
         // As in `add`, no frame follows an error in this epoch.
         let first = next.take();
-        debug_assert!(first.is_some_and(|place| place.offset == 0), "the store's file lacks some frames");
-        zero_frames(&**file)?;
+        let is_first = |place: FramePlace| place.offset == layout.first(place.epoch).offset;
+        debug_assert!(first.is_some_and(is_first), "the store's file lacks some frames");
+        zero_frames(&**file, *layout)?;
         file.sync_data()?;
         *next = first;
         Ok(())

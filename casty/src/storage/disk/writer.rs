@@ -26,12 +26,12 @@ use super::scrub::{Scrub, ScrubThread};
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
-use super::synced_journal::SyncedJournal;
+use super::synced_journal::{Backlog, SyncedJournal};
 use super::tables::has_entry;
-use super::work::{Queued, Work};
+use super::work::{Checkpoint, Queued, Work};
 use super::{StoreError, beside};
 use crate::base::{GroupId, line};
-use crate::storage::{DiskTrouble, DiskVitals, Flushed, MemoryBudget};
+use crate::storage::{DiskTrouble, DiskVitals, Flushed, LogPosition, MemoryBudget};
 
 /// Collects the work of all groups and writes it in shared transactions, each with one fsync. A transaction takes only some of
 /// the rows that wait, because there can be many.
@@ -84,6 +84,7 @@ impl Writer {
             while let Some(mut batch) = work.wait() {
                 let started = Instant::now();
                 let follow_up = match batch.long_checkpoints() {
+                    _ if work.should_turn(&batch) => work.write_turning(&mut batch, &meters),
                     Some(first) => work.write_long(&mut batch, first, &meters),
                     None if work.only_trims_logs(&batch) => work.write_purges(&mut batch, &meters),
                     None => work.write(&mut batch),
@@ -127,7 +128,11 @@ impl Writer {
                     work.lanes.push(next);
                     continue;
                 };
-                let follow_up = work.write(&mut batch);
+                let follow_up = if work.should_turn(&batch) {
+                    work.simulate_turn(&mut batch, &disk).await
+                } else {
+                    work.write(&mut batch)
+                };
                 disk.finish_syncs(&full_disk).await;
                 // The real duration is not part of the simulation, so nothing may depend on it.
                 work.end(batch, Duration::ZERO, follow_up);
@@ -366,6 +371,9 @@ impl Drop for Writer {
     }
 }
 
+/// Writes work in a transaction, and returns the follow-up work.
+type Transaction<'a> = dyn Fn(&[&Work]) -> Result<Vec<Work>, StoreError> + 'a;
+
 /// The loop of the writer. It ends when no work can be queued any more, and the file is closed then.
 struct WriterLoop {
     memory: Arc<Memory>,
@@ -410,20 +418,101 @@ impl WriterLoop {
 
     /// Writes a batch and returns the follow-up work. If the write fails, the store fails and there is no follow-up work.
     fn write(&self, batch: &mut Batch) -> Vec<Work> {
-        if self.health.failed.get().is_some() {
+        if batch.queued.is_empty() || self.health.failed.get().is_some() {
             return Vec::new();
         }
-        self.pace.begin(batch.bytes());
+        self.pace.begin(self.bytes_of(batch));
         // This waits for a read that hangs, which then counts as trouble of the disk.
         drop(batch.ahead.take());
         self.follow_up_of(self.file.write(batch.queued.iter().map(|queued| &queued.work)))
+    }
+
+    /// Returns the approximate size of a write. Work that is no frame also takes the backlog, which can be large.
+    fn bytes_of(&self, batch: &Batch) -> u64 {
+        if batch.queued.iter().all(|queued| matches!(queued.work, Work::Append(..))) {
+            return batch.bytes();
+        }
+        batch.bytes() + self.file.synced_journal().and_then(SyncedJournal::bytes_to_turn).unwrap_or(0)
+    }
+
+    /// Returns whether the journal should turn for a batch: a transaction is due, and later frames do not rely on it.
+    fn should_turn(&self, batch: &Batch) -> bool {
+        let Some(journal) = self.file.synced_journal() else { return false };
+        let Some(used) = journal.bytes_to_turn() else { return false };
+
+        // The last quarter is for the next batch, which would otherwise wait for the transaction.
+        let mut is_due = used + batch.bytes() > journal.epoch_bytes() / 4 * 3;
+        for queued in &batch.queued {
+            match queued.work {
+                Work::Append(..) if !queued.work.is_promise() => {}
+                Work::Barrier => is_due = true,
+                Work::Checkpoint(Checkpoint { child: None, .. }) | Work::Stage(..) | Work::Sweep(_) => is_due = true,
+                Work::Purge(group, through) if self.only_trims(group, through) => is_due = true,
+                _ => return false,
+            }
+        }
+        is_due && !self.file.has_outgrown(journal)
+    }
+
+    /// Writes a batch for which the journal [should turn](Self::should_turn). Its entries go first, and later ones go to the journal
+    /// during the transaction.
+    fn write_turning(&mut self, batch: &mut Batch, meters: &Meters) -> Vec<Work> {
+        let mut entries = Batch::of(batch.take_entries());
+        self.write(&mut entries);
+        self.complete(entries.queued);
+
+        let file = self.file.clone();
+        self.pace.begin(batch.bytes() + file.worthwhile_bytes());
+        drop(batch.ahead.take());
+        let writing = file.writing.lock();
+        let Some((journal, backlog)) = self.turn(&file, batch) else {
+            drop(writing);
+            return self.write(batch);
+        };
+        let written = self.write_beside(journal, batch, meters, &|work| file.write_after_turn(journal, &backlog, work));
+        self.follow_up_of(written)
+    }
+
+    /// Turns the journal for the rest of a batch. Returns `None` if that is no longer possible, or if nothing is left to write.
+    fn turn<'a>(&self, file: &'a StoreFile, rest: &Batch) -> Option<(&'a SyncedJournal, Backlog)> {
+        let journal = file.synced_journal().filter(|_| self.health.failed.get().is_none())?;
+        // Entries that did not fit have had a transaction, which took the backlog.
+        if rest.queued.is_empty() && journal.bytes_to_turn()? == 0 {
+            return None;
+        }
+        Some((journal, journal.turn()?))
+    }
+
+    /// Writes like [`write_turning`](Self::write_turning), without a second thread. One frame follows the turn, and may be durable
+    /// before the transaction.
+    #[cfg(feature = "testkit")]
+    async fn simulate_turn(&mut self, batch: &mut Batch, disk: &SimulatedDisk) -> Vec<Work> {
+        let file = self.file.clone();
+        let mut entries = Batch::of(batch.take_entries());
+        self.write(&mut entries);
+        disk.finish_syncs(&file.full_disk).await;
+        self.complete(entries.queued);
+
+        self.pace.begin(batch.bytes());
+        let Some((journal, backlog)) = self.turn(&file, batch) else { return self.write(batch) };
+        self.drain();
+        let mut urgent = self.lanes.take_beside(batch);
+        if !urgent.is_empty() && !file.is_added(journal.add(urgent.iter().map(|queued| &queued.work))) {
+            self.lanes.put_back(std::mem::take(&mut urgent));
+        }
+        let work: Vec<_> = batch.queued.iter().map(|queued| &queued.work).collect();
+        let follow_up = self.follow_up_of(file.write_after_turn(journal, &backlog, &work));
+
+        disk.finish_journal_syncs().await;
+        self.complete(urgent);
+        follow_up
     }
 
     /// Writes like [`write`](Self::write). While the checkpoints from position `first` on are written, later entries go to the journal.
     fn write_long(&mut self, batch: &mut Batch, first: usize, meters: &Meters) -> Vec<Work> {
         let file = self.file.clone();
         let (Some(journal), None) = (file.synced_journal(), self.health.failed.get()) else { return self.write(batch) };
-        self.pace.begin(batch.bytes());
+        self.pace.begin(self.bytes_of(batch));
         drop(batch.ahead.take());
         let _writing = file.writing.lock();
         // A checkpoint must not be ahead of the log in the file. This also empties the journal.
@@ -433,7 +522,7 @@ impl WriterLoop {
             let checkpoints = batch.queued.split_off(first);
             self.complete(std::mem::take(&mut batch.queued));
             batch.queued = checkpoints;
-            self.write_beside(journal, batch, meters)
+            self.write_beside(journal, batch, meters, &|work| file.write_within_epoch(work))
         });
         self.follow_up_of(written)
     }
@@ -444,37 +533,40 @@ impl WriterLoop {
         batch.queued.iter().any(is_purge)
             && batch.queued.iter().all(|queued| match queued.work {
                 Work::Append(..) => true,
-                // The journal has only later entries than the file. If the read fails, the write fails too.
-                Work::Purge(group, through) => self.file.read(|read| has_entry(read, group, through)).unwrap_or(false),
+                Work::Purge(group, through) => self.only_trims(group, through),
                 _ => false,
             })
+    }
+
+    /// Returns whether a purge ends with an entry of the file, so that it concerns no frame.
+    fn only_trims(&self, group: GroupId, through: LogPosition) -> bool {
+        // The journal has only later entries than the file. If the read fails, the write fails too.
+        self.file.read(|read| has_entry(read, group, through)).unwrap_or(false)
     }
 
     /// Writes a batch that [only trims logs](Self::only_trims_logs). Its entries and later ones go to the journal meanwhile.
     fn write_purges(&mut self, batch: &mut Batch, meters: &Meters) -> Vec<Work> {
         let file = self.file.clone();
         let (Some(journal), None) = (file.synced_journal(), self.health.failed.get()) else { return self.write(batch) };
-        let entries = batch.queued.extract_if(.., |queued| matches!(queued.work, Work::Append(..))).collect();
-        self.lanes.put_back(entries);
+        self.lanes.put_back(batch.take_entries());
 
         self.pace.begin(batch.bytes());
         let _writing = file.writing.lock();
-        let written = self.write_beside(journal, batch, meters);
+        let written = self.write_beside(journal, batch, meters, &|work| file.write_within_epoch(work));
         self.follow_up_of(written)
     }
 
-    /// Writes a batch within the epoch of the journal, which takes later entries meanwhile. The caller holds the lock `writing`.
+    /// Passes a batch to `transact`, while the journal takes later entries. The caller holds the lock `writing`.
     fn write_beside(
         &mut self,
         journal: &SyncedJournal,
         batch: &mut Batch,
         meters: &Meters,
+        transact: &Transaction<'_>,
     ) -> Result<Vec<Work>, StoreError> {
-        let file = self.file.clone();
         let queued = std::mem::take(&mut batch.queued);
         let work: Vec<_> = queued.iter().map(|queued| &queued.work).collect();
-        let written =
-            beside::run(|| file.write_within_epoch(&work), &mut |cx| self.poll_frame(cx, journal, batch, meters));
+        let written = beside::run(|| transact(&work), &mut |cx| self.poll_frame(cx, journal, batch, meters));
         batch.queued = queued;
         written
     }
@@ -530,6 +622,7 @@ impl WriterLoop {
     fn end(&mut self, batch: Batch, took: Duration, follow_up: Vec<Work>) {
         self.pace.end();
         self.drain();
+        self.lanes.set_worthwhile_bytes(self.file.worthwhile_bytes());
         self.lanes.written(&batch, took, follow_up);
         self.complete(batch.queued);
     }

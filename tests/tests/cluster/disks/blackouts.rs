@@ -57,8 +57,10 @@ async fn nodes_with_damaged_journals_get_their_entries_from_the_last_one() {
     let (mut cluster, folders) = blackout().await;
     for journal in (0..2).map(|number| folders.path(number).join("casty.journal")) {
         let mut bytes = fs::read(&journal).unwrap();
-        // This is in the first frame.
-        bytes[22] ^= 1;
+        // This is in the first frame of each half.
+        for start in [0, bytes.len() / 2] {
+            bytes[start + 22] ^= 1;
+        }
         fs::write(journal, bytes).unwrap();
     }
     let inspected = [0, 2].map(|number| inspect(folders.path(number)).unwrap().to_string().contains("may be missing"));

@@ -105,18 +105,29 @@ impl FaultyDisk {
         stores
     }
 
-    pub(super) fn file(&self, folder: &Path) -> StoreFile {
+    /// Opens the file without its journal.
+    pub(super) fn bare_file(&self, folder: &Path) -> StoreFile {
         let settings = DiskSettings { cache_bytes: 1 << 20, ..DiskSettings::default() };
         let backend = || Ok(FaultyFile(self.0.clone(), STORE));
-        let mut file =
-            StoreFile::open_on(folder.join(FILE), &identity(), &settings, None, PageChecks::default(), backend)
-                .unwrap();
-        let journal = || Ok(self.0.state.lock().files[JOURNAL].bytes.clone());
-        if let Some(leftovers) = file.leftovers(LastRun::Closed, journal).unwrap() {
+        StoreFile::open_on(folder.join(FILE), &identity(), &settings, None, PageChecks::default(), backend).unwrap()
+    }
+
+    pub(super) fn file(&self, folder: &Path) -> StoreFile {
+        let mut file = self.bare_file(folder);
+        if let Some(leftovers) = file.leftovers(LastRun::Closed, || Ok(self.journal())).unwrap() {
             file.resume(&leftovers, true).unwrap();
         }
         file.sync_every_write(Box::new(self.clone())).unwrap();
         file
+    }
+
+    pub(super) fn journal(&self) -> Vec<u8> {
+        self.0.state.lock().files[JOURNAL].bytes.clone()
+    }
+
+    /// Changes a bit in the journal.
+    pub(super) fn damage_journal(&self, offset: u64) {
+        self.0.state.lock().files[JOURNAL].bytes[offset as usize] ^= 1;
     }
 
     /// Returns the sizes of the writes to the store's file and to its journal since the last call.

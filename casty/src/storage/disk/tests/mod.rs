@@ -5,6 +5,7 @@ mod damage;
 mod disk;
 mod faults;
 mod hidden_rows;
+mod journal_halves;
 mod memory;
 mod moments;
 mod opening;

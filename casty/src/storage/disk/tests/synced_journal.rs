@@ -9,8 +9,8 @@ use tempfile::TempDir;
 
 use super::super::file::{FILE, StoreFile};
 use super::super::frames::JOURNAL;
+use super::super::journal_layout::SYNCED_JOURNAL_BYTES;
 use super::super::offline::{BACKUP, OfflineFile};
-use super::super::synced_journal::SYNCED_JOURNAL_BYTES;
 use super::super::tables::read_log;
 use super::super::unsynced::MARK;
 use super::disk::FaultyDisk;
@@ -128,7 +128,7 @@ fn a_purge_of_entries_that_are_only_in_the_journal_outdates_their_frames() {
     durable(|done| log.append(entries(4, 6..7), done)).unwrap();
 
     let backlog = stores.writer.file().unwrap().synced_journal().unwrap().backlog();
-    assert!(backlog.appends.iter().flat_map(|(_, entries)| entries).all(|entry| entry.at.index > 3));
+    assert!(backlog.appends.iter().flat_map(|(_, entries)| entries.iter()).all(|entry| entry.at.index > 3));
     assert_eq!(found_in(after_a_blackout(folder.path()).path()), (entries(4, 4..7), None));
 }
 
