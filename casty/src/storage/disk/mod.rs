@@ -83,6 +83,7 @@ use super::{
 use crate::base::{GroupId, Level, SharedSort, StableMap, spawn_blocking_boxed};
 use file::StoreFile;
 use free_space::Space;
+use journal_layout::SYNCED_JOURNAL_BYTES;
 use log::DiskLog;
 use meters::Meters;
 use rows::Generation;
@@ -231,6 +232,16 @@ impl DiskStores {
         logs.insert(group, log.clone());
         Ok(log)
     }
+
+    /// Returns work that tests the disk with a sync, and changes nothing.
+    fn probe(&self, record: &Bytes) -> Work {
+        // In a large file, a transaction would write megabytes.
+        if self.writer.file().is_ok_and(|file| file.worthwhile_bytes() > SYNCED_JOURNAL_BYTES) {
+            return Work::Append(GroupId::META, Vec::new());
+        }
+        // The record is synced with every kind of journal.
+        Work::Record(record.clone())
+    }
 }
 
 impl Stores for DiskStores {
@@ -283,8 +294,8 @@ impl Stores for DiskStores {
         if let Some(record) = &*record
             && self.writer.needs_probe()
         {
-            // The record is synced with every kind of journal. A store that has failed reports that by itself.
-            let _ = self.writer.queue(Work::Record(record.clone()), None);
+            // A store that has failed reports that by itself.
+            let _ = self.writer.queue(self.probe(record), None);
         }
     }
 

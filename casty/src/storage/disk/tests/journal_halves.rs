@@ -210,6 +210,20 @@ fn a_large_file_waits_for_more_rows_unless_they_may_fill_many_pages() {
 }
 
 #[test]
+fn the_test_of_an_idle_disk_syncs_only_a_frame_beside_a_large_file() {
+    let folder = tempfile::tempdir().unwrap();
+    pretend_size(folder.path(), 10 << 30);
+    let disk = FaultyDisk::default();
+    let stores = open_with_room(&disk, folder.path());
+    disk.take_writes();
+    let syncs = disk.syncs();
+
+    durable(|done| stores.writer.queue(stores.probe(&"record".into()), Some(done))).unwrap();
+    assert_eq!((disk.take_writes().map(|writes| writes.len()), disk.syncs() - syncs), ([0, 1], 1));
+    assert_eq!(disk.without_power(0).open(folder.path()).groups().unwrap(), []);
+}
+
+#[test]
 fn the_journal_gets_its_halves_only_with_the_level() {
     let folder = tempfile::tempdir().unwrap();
     pretend_size(folder.path(), 10 << 30);
