@@ -54,6 +54,50 @@ async fn the_calls_of_a_client_panic_and_time_out() {
     fail_calls(&paused, tills.entity("ann")).await;
 }
 
+#[persistent(index(shelf))]
+struct Parcel {
+    shelf: u64,
+}
+
+#[actor(name = "alerts.Parcel", messages = "parcels")]
+impl Parcel {
+    fn new(_: EntityId) -> Self {
+        Self { shelf: 0 }
+    }
+
+    #[message]
+    fn shelve(&mut self, shelf: u64) {
+        self.shelf = shelf;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_look_up_counts_as_one_call_however_many_groups_and_entries_it_has() {
+    let paused = Paused::start_with(1, |config| config.groups(4)).await;
+    let parcels = paused.cluster.entities::<Parcel>("parcel").await.remove(0);
+    for id in 0..20 {
+        parcels.entity(id.to_string()).shelve(7).await.unwrap();
+    }
+    let (client, _) = paused.client(NEWEST_LEVEL).await;
+    let of_client = client.entities::<Parcel>("parcel").await.unwrap();
+    let series = |outcome| format!(r#"casty_calls_total{{type="parcel",message="casty.lookup",outcome="{outcome}"}}"#);
+
+    assert_eq!(parcels.index(Parcel::BY_SHELF).at(7).all().await.unwrap().len(), 20);
+    assert_eq!(parcels.index(Parcel::BY_SHELF).at(8).all().await.unwrap().len(), 0);
+    assert_eq!(of_client.index(Parcel::BY_SHELF).count().await.unwrap(), 20);
+    paused.showing(&series("answered"), &[3]).await;
+
+    paused.cut_clients_off(0);
+    eventually(DEADLINE, "the client has no node", || client.connected_to().is_none()).await;
+    of_client.index(Parcel::BY_SHELF).all().await.unwrap_err();
+    paused.cluster.network.heal();
+    paused.showing(&series("unavailable"), &[1]).await;
+
+    let report = paused.node().monitor().cluster().await;
+    let look_ups = report.calls.iter().find(|calls| calls.message == "casty.lookup").unwrap();
+    assert_eq!((look_ups.calls, look_ups.failed), (4, 1));
+}
+
 /// Makes `count` calls to entities in all groups, ten at a time.
 async fn add(tills: &Entities<Till>, count: usize) {
     for _ in 0..count / 10 {

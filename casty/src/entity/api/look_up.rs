@@ -8,14 +8,16 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, ready as at_once};
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::listing::{FIRST_PAGE, ScanError, Scanner};
 use super::subscribe::{decode_answer, encode_read};
 use crate::actor::{Access, AskError, AskFailure, Handles, SentTo, WireMessage, WireReply, reply_decoder};
 use crate::base::{Direction, EntityId, Span};
+use crate::codec::tag;
 use crate::entity::scan::Wanted;
 use crate::entity::table::IndexRange;
 use crate::state::{AsKey, IndexOf, Prefixed, SortKey, bytes_of, key_of, span_of, span_of_prefix};
@@ -85,12 +87,35 @@ impl Query {
         }
     }
 
+    /// Returns the keys. The look-up counts as a call until its first key, and a later error as another one.
     fn keys(&self) -> Keys {
-        self.of.clone().merged(Wanted::Index(self.range(false)), self.direction).take(self.limit).boxed()
+        let of = self.of.clone();
+        let mut keys = of.clone().merged(Wanted::Index(self.range(false)), self.direction).take(self.limit);
+        let mut began = None;
+        let mut is_counted = false;
+        let next = move |cx: &mut Context<'_>| {
+            let began = *began.get_or_insert_with(Instant::now);
+            let key = ready!(keys.poll_next_unpin(cx));
+            let has_failed = matches!(key, Some(Err(_)));
+            if has_failed || !is_counted {
+                is_counted = true;
+                of.router.count_look_up(tag(&of.name), began, has_failed);
+            }
+            Poll::Ready(key)
+        };
+        stream::poll_fn(next).boxed()
     }
 
     fn count(&self) -> BoxFuture<'static, Result<usize, ScanError>> {
-        self.of.clone().count(self.range(true), self.limit).boxed()
+        let of = self.of.clone();
+        let counting = of.clone().count(self.range(true), self.limit);
+        async move {
+            let began = Instant::now();
+            let count = counting.await;
+            of.router.count_look_up(tag(&of.name), began, count.is_err());
+            count
+        }
+        .boxed()
     }
 
     /// Returns the keys, each with the answer of its entity to a read.

@@ -6,9 +6,14 @@ use tokio::time::Instant;
 use super::request::NewRequest;
 use crate::actor::AskFailure;
 use crate::base::{EntityId, StableMap, Tally};
+use crate::codec::tag;
 use crate::entity::SLOTS;
 use crate::entity::ranking::Ranking;
 use crate::ledger::{Guard, KEYED, KeyGuard};
+
+/// The name under which look-ups in the indexes of a type count as calls, and its tag.
+pub(crate) const LOOK_UP_NAME: &str = "casty.lookup";
+pub(crate) const LOOK_UP_TAG: u32 = tag(LOOK_UP_NAME);
 
 /// Why a call has failed. The `Err` of a handler is an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +102,11 @@ impl CountedCall {
             tag => tag,
         };
         Some(Self { entity_type, message, began: began() })
+    }
+
+    /// Returns a look-up in an index of a type. It counts once, however many groups it asks.
+    pub(super) fn look_up(entity_type: u32, began: Instant) -> Self {
+        Self { entity_type, message: LOOK_UP_TAG, began }
     }
 
     /// Returns the tags of the type and of the message.

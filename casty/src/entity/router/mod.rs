@@ -24,7 +24,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::arrivals::needs_confirmation;
-pub(crate) use self::calls::{CallCount, Calls, FailureKind};
+use self::calls::CountedCall;
+pub(crate) use self::calls::{CallCount, Calls, FailureKind, LOOK_UP_NAME, LOOK_UP_TAG};
 use self::client_calls::ClientCalls;
 pub(crate) use self::client_calls::SentCalls;
 use self::family::Family;
@@ -112,6 +113,7 @@ pub(crate) struct Router {
     pub(super) feeds: Feeds,
     pub(super) scan_routes: ScanRoutes,
     client_calls: Mutex<ClientCalls>,
+    look_ups: Mutex<Calls>,
 }
 
 /// A group, as a router knows it.
@@ -167,6 +169,7 @@ impl Router {
             sender,
             feeds,
             client_calls: Mutex::default(),
+            look_ups: Mutex::default(),
         })
     }
 
@@ -192,9 +195,16 @@ impl Router {
         self.client_calls.lock()
     }
 
+    /// Counts a look-up in an index of a type, which has just been answered or has failed.
+    pub(super) fn count_look_up(&self, entity_type: u32, began: Instant, has_failed: bool) {
+        let failure = has_failed.then_some(FailureKind::Unavailable);
+        self.look_ups.lock().count(CountedCall::look_up(entity_type, began), Instant::now(), failure);
+    }
+
     /// Takes the counts of the calls that have ended since this was last called, including those of clients.
     pub(crate) fn take_calls(&self) -> Calls {
         let mut calls = self.client_calls().take();
+        calls.add(std::mem::take(&mut self.look_ups.lock()));
         self.each(&mut |queue| calls.add(std::mem::take(&mut queue.calls)));
         calls
     }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::history::HistoryWatch;
 use super::meters::{count_calls, name_message};
 use crate::base::{EntityId, SharedSort, SmallMap, label};
-use crate::entity::{CallCount, EntityTypes};
+use crate::entity::{CallCount, EntityTypes, LOOK_UP_NAME, LOOK_UP_TAG};
 use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::Ranks;
 use crate::node::ops::monitor::protocol::vitals::NodeCalls;
@@ -147,6 +147,10 @@ impl TrafficWatch {
     /// Returns the names of an entity type and of one of its messages. The versions of a message share their name.
     fn names_of(&self, entity_type: u32, message: u32) -> Option<(String, &'static str)> {
         let declaration = self.entity_types.named(&self.entity_types.name(entity_type)?)?;
+        if message == LOOK_UP_TAG {
+            return Some((declaration.name, LOOK_UP_NAME));
+        }
+
         let messages = self.entity_types.actor(&declaration.actor).map_or(&[][..], |actor| actor.messages);
         let message = messages.iter().find(|it| it.tag == message).map_or("a message", |it| it.name);
         Some((declaration.name, message))
