@@ -21,7 +21,7 @@ use crate::entity::Router;
 use crate::entity::builds::{Build, quoted};
 use crate::entity::scan::{Found, Query, SCAN, Wanted, shard_for};
 use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange, RunPage};
-use crate::ledger::Refusal;
+use crate::ledger::{OWNER_ID_BYTES_MAX, Refusal, SORT_KEY_BYTES_MAX};
 
 /// The number of ids or entries that each group is asked for first. Many callers want only a few.
 pub(in crate::entity) const FIRST_PAGE: usize = 256;
@@ -32,8 +32,14 @@ const BUILDING_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How often it asks again meanwhile.
 const BUILDING_PERIOD: Duration = Duration::from_millis(50);
 
-/// The number of groups that are asked for their first page at a time.
+/// The number of groups that are asked for runs or stuck work at a time.
 pub(in crate::entity) const GROUPS_AT_ONCE: usize = 16;
+
+/// The most bytes of ids or index entries that a scan asks for at a time, if each has [`KEY_BYTES`].
+const ASKED_BYTES_MAX: usize = 48 << 20;
+
+/// The size of the largest index entry.
+const KEY_BYTES: usize = SORT_KEY_BYTES_MAX + OWNER_ID_BYTES_MAX;
 
 /// Why [`ids`](crate::entity::Entities::ids), [`exists`](crate::entity::Entities::exists), [`stuck`](crate::entity::Entities::stuck) or a [look-up](crate::entity::LookUp) has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -164,6 +170,18 @@ struct Question {
     body: Vec<u8>,
 }
 
+impl Question {
+    /// Returns how many groups may be asked at a time.
+    fn groups_at_once(&self) -> usize {
+        let keys = match &self.wanted {
+            Wanted::Index(range) if range.counts => 0,
+            Wanted::Index(IndexRange { limit, .. }) | Wanted::Ids(IdRange { limit, .. }) => *limit,
+            _ => return GROUPS_AT_ONCE,
+        };
+        (ASKED_BYTES_MAX / KEY_BYTES / keys.max(1)).max(1)
+    }
+}
+
 /// The keys of one group that the caller has not taken yet.
 struct Source {
     part: Part,
@@ -273,10 +291,11 @@ impl Scanner {
         self.parts().into_iter().map(|part| (part, question.clone())).collect()
     }
 
-    /// Asks each part for a page, several at a time.
+    /// Asks each part for a page. All are asked at once, unless their pages could be too large for that.
     fn all_pages(&self, questions: Vec<(Part, Arc<Question>)>) -> BoxFuture<'_, Result<Vec<Source>, ScanError>> {
+        let at_once = questions.first().map_or(1, |(_, question)| question.groups_at_once());
         let pages = stream::iter(questions).map(|(part, question)| self.pages(part, question));
-        pages.buffer_unordered(GROUPS_AT_ONCE).try_concat().boxed()
+        pages.buffer_unordered(at_once).try_concat().boxed()
     }
 
     /// Returns a page of each group that has buckets of a part.
