@@ -26,6 +26,7 @@ mod patience;
 mod range;
 mod request;
 mod rng;
+mod row_counter;
 #[cfg(feature = "cluster")]
 mod sequences;
 #[cfg(feature = "cluster")]

@@ -6,6 +6,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::row_counter::RowCounter;
+
 /// The keys from `from` on that are below `until`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Span {
@@ -110,6 +112,8 @@ pub struct RangeScan {
     bytes_max: usize,
     /// `None` hides the rows of lower layers.
     rows: BTreeMap<Vec<u8>, Option<Bytes>>,
+    /// Takes the place of `rows` if the scan only [counts](Self::counting).
+    counter: Option<RowCounter>,
     /// How many rows the present layer has offered, and their size.
     offered: usize,
     offered_bytes: usize,
@@ -125,9 +129,19 @@ impl RangeScan {
             rows_max: rows_max.max(1),
             bytes_max: bytes_max.max(1),
             rows: BTreeMap::new(),
+            counter: None,
             offered: 0,
             offered_bytes: 0,
         }
+    }
+
+    /// Starts a scan of a table that only counts the rows. It ends with [`count`](Self::count).
+    pub(crate) fn counting(span: Span, direction: Direction, rows_max: usize, bytes_max: usize) -> Self {
+        Self { counter: Some(RowCounter::default()), ..Self::new(span, direction, rows_max, bytes_max) }
+    }
+
+    pub(crate) fn is_counting(&self) -> bool {
+        self.counter.is_some()
     }
 
     pub(crate) fn direction(&self) -> Direction {
@@ -142,6 +156,9 @@ impl RangeScan {
     pub(crate) fn next_layer(&mut self) -> Span {
         self.offered = 0;
         self.offered_bytes = 0;
+        if let Some(counter) = &mut self.counter {
+            counter.end_layer();
+        }
         self.span.clone()
     }
 
@@ -153,7 +170,11 @@ impl RangeScan {
         }
         self.offered += 1;
         self.offered_bytes += key.len() + value.map_or(0, <[u8]>::len);
-        self.rows.entry(key.to_vec()).or_insert_with(|| value.map(Bytes::copy_from_slice));
+        if let Some(counter) = &mut self.counter {
+            counter.add(key, value.is_some(), self.direction);
+        } else {
+            self.rows.entry(key.to_vec()).or_insert_with(|| value.map(Bytes::copy_from_slice));
+        }
         true
     }
 
@@ -193,9 +214,10 @@ impl RangeScan {
 
     /// Shrinks the span so that it lacks `key`. The boundary is always the key of a row, so that callers can translate it.
     fn end_before(&mut self, key: &[u8]) {
-        let boundary = match self.direction {
-            Direction::Up => key,
-            Direction::Down => {
+        let boundary = match (self.direction, &self.counter) {
+            (Direction::Up, _) => key,
+            (Direction::Down, Some(counter)) => counter.last_key().unwrap_or(key),
+            (Direction::Down, None) => {
                 let mut above = self.rows.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
                 above.next().map_or(key, |(above, _)| above)
             }
@@ -211,15 +233,28 @@ impl RangeScan {
         }
     }
 
+    /// Returns where the span has shrunk to, if it has.
+    fn boundary(&self) -> Option<Vec<u8>> {
+        self.whole.as_ref().filter(|whole| **whole != self.span)?;
+        match self.direction {
+            Direction::Up => self.span.until.clone(),
+            Direction::Down => Some(self.span.from.clone()),
+        }
+    }
+
+    /// Returns the number of rows that a [counting](Self::counting) scan has found, and the part of the range that is not read. The
+    /// limits apply to each layer, so the number may exceed them.
+    pub(crate) fn count(self) -> (usize, Option<Span>) {
+        debug_assert!(self.is_counting() && self.rows.is_empty(), "the scan has collected rows");
+        let rest = self.boundary().zip(self.whole).map(|(boundary, whole)| whole.rest_at(boundary, self.direction));
+        (self.counter.map_or(0, |counter| counter.count(&self.span)), rest)
+    }
+
     /// Returns the rows, at most as many as the limits allow.
     pub(crate) fn finish(self) -> Page {
+        let mut boundary = self.boundary();
         let Self { whole, span, direction, rows_max, bytes_max, rows, .. } = self;
         let whole = whole.as_ref().unwrap_or(&span);
-        let mut boundary = match direction {
-            _ if span == *whole => None,
-            Direction::Up => span.until.clone(),
-            Direction::Down => Some(span.from.clone()),
-        };
         let mut found = rows.into_iter().filter(|(key, _)| span.contains(key)).filter_map(|(key, it)| Some((key, it?)));
         let mut rows: Vec<(Vec<u8>, Bytes)> = Vec::new();
         let mut bytes = 0;
@@ -245,6 +280,29 @@ mod tests {
 
     type Layer = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
+    fn offer(layers: &[Layer], scan: &mut RangeScan) {
+        for layer in layers {
+            let span = scan.next_layer();
+            scan.offer_all(layer.range::<[u8], _>(span.bounds()).map(|(key, it)| (&**key, it.as_deref())));
+        }
+    }
+
+    fn count(layers: &[Layer], whole: &Span, direction: Direction, rows_max: usize, bytes_max: usize) -> usize {
+        let mut sum = 0;
+        let mut rest = Some(whole.clone());
+        while let Some(span) = rest {
+            let mut scan = RangeScan::counting(span.clone(), direction, rows_max, bytes_max);
+            offer(layers, &mut scan);
+            assert!(scan.rows.is_empty(), "a count copies no row");
+
+            let (count, unread) = scan.count();
+            assert_ne!(unread, Some(span));
+            sum += count;
+            rest = unread;
+        }
+        sum
+    }
+
     #[test]
     fn the_pages_of_layers_are_the_rows_of_one_map_in_both_directions() {
         let mut rng = StdRng::seed_from_u64(1);
@@ -263,16 +321,14 @@ mod tests {
                 let mut rest = Some(whole.clone());
                 while let Some(span) = rest {
                     let mut scan = RangeScan::new(span.clone(), direction, rows_max, bytes_max);
-                    for layer in &layers {
-                        let span = scan.next_layer();
-                        scan.offer_all(layer.range::<[u8], _>(span.bounds()).map(|(key, it)| (&**key, it.as_deref())));
-                    }
+                    offer(&layers, &mut scan);
                     let page = scan.finish();
                     assert!(page.rows.len() <= rows_max.max(1) && page.rest.as_ref() != Some(&span));
                     found.extend(page.rows);
                     rest = page.rest;
                 }
                 assert_eq!(found, expected, "{direction:?} in {whole:?}");
+                assert_eq!(count(&layers, &whole, direction, rows_max, bytes_max), expected.len());
                 expected.reverse();
             }
         }

@@ -251,6 +251,17 @@ fn ranges_have_each_row_once_in_both_directions_wherever_it_is(table: &TestTable
             }
             assert!(found == wanted, "{direction:?} with {rows_max} rows of {buckets} buckets");
             wanted.reverse();
+
+            let mut counted = 0;
+            let mut rest = Some(whole.clone());
+            while let Some(span) = rest {
+                let mut scan = RangeScan::counting(span, direction, rows_max, usize::MAX);
+                table.state.range(&mut scan).unwrap();
+                let (count, unread) = scan.count();
+                counted += count;
+                rest = unread;
+            }
+            assert_eq!(counted, wanted.len(), "{direction:?} with {rows_max} rows of {buckets} buckets");
         }
     }
 }

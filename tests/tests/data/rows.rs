@@ -109,6 +109,19 @@ async fn a_new_map_does_not_meet_the_rows_of_one_that_an_earlier_instance_has_dr
     assert_eq!(ledger.statement(u64::MAX, 9).await.unwrap(), [(1, 6), (0, 5)]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_lookup_reads_one_range_once_its_group_knows_that_no_entity_is_left_out() {
+    let (cluster, _, stores) = start().await;
+    let orders = cluster.node(0).entities::<Order>("order").start().await.unwrap();
+    place(&orders, 0..5).await;
+    assert_eq!(orders.index(Order::BY_STATUS).count().await, Ok(5));
+    place(&orders, 5..9).await;
+
+    let before = stores.reads.load(Ordering::Relaxed);
+    assert_eq!(orders.index(Order::BY_STATUS).all().await.unwrap().len(), 9);
+    assert_eq!(stores.reads.load(Ordering::Relaxed) - before, 1);
+}
+
 #[persistent]
 struct Calendar {}
 

@@ -16,14 +16,17 @@ use serde::{Deserialize, Serialize};
 use super::entity_rows::shorten_to_name;
 use super::record::{Record, Step};
 use super::{EntityRow, GroupState, RowName, SharedState, rows_prefix};
-use crate::base::{Direction, EntityId, Span};
+use crate::base::{Direction, EntityId, RangeScan, Span};
 use crate::codec::fields::{DELETE, is_whole};
 use crate::ledger::{Indexed, LEFT_OUT, Space, unpack};
-use crate::state::{SortKey, key_of};
+use crate::state::{MAP_PAGE_BYTES_MAX, SortKey, key_of};
 use crate::storage::{Change, ORDERED};
 
 /// The most entries that one scan of an index reads, including removed ones and those of another group.
 const INDEX_PAGE_ROWS_MAX: usize = 4_096;
+
+/// The same for a scan that only counts the entries.
+const COUNTED_ROWS_MAX: usize = 16_384;
 
 /// The most entities that an error or a finding names as left out of an index.
 pub(crate) const LEFT_OUT_NAMED_MAX: usize = 10;
@@ -31,6 +34,30 @@ pub(crate) const LEFT_OUT_NAMED_MAX: usize = 10;
 /// For each entity type, the indexes in which a group has all its entities. It stays true for both halves of a split.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CompleteIndexes(BTreeMap<u32, BTreeSet<u64>>);
+
+/// Remembers the indexes that no entity is [left out](SharedState::left_out) of, so that lookups need not scan for such entities.
+#[derive(Debug, Default)]
+pub(super) struct UnmarkedIndexes {
+    /// Each index with its entity type.
+    known: Vec<(u32, u64)>,
+    /// How often they were forgotten. A scan that has started before that may have missed a mark.
+    resets: u64,
+}
+
+impl UnmarkedIndexes {
+    /// Forgets all indexes, because the table has a new mark or other rows.
+    pub(super) fn reset(&mut self) {
+        self.known.clear();
+        self.resets += 1;
+    }
+
+    /// Remembers an index in which a scan has found no mark. `resets` is from the start of that scan.
+    fn add(&mut self, index: (u32, u64), resets: u64) {
+        if self.resets == resets && !self.known.contains(&index) {
+            self.known.push(index);
+        }
+    }
+}
 
 /// The entries of an index that a caller wants. Each key is a value followed by an id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,9 +150,13 @@ fn difference<'a>(one: &'a Indexed, other: &'a Indexed) -> impl Iterator<Item = 
 
 impl GroupState {
     /// Changes the entries of an entity, before its row of indexed values gets this content.
-    pub(super) fn index(&self, row: &RowName, content: Option<&Bytes>) -> io::Result<()> {
+    pub(super) fn index(&mut self, row: &RowName, content: Option<&Bytes>) -> io::Result<()> {
         let old = values_in(EntityRow::read(&*self.rows, &row.key())?.map(|old| old.content).as_ref());
         let new = values_in(content);
+        if new.iter().any(|(index, values)| *index == LEFT_OUT && !values.is_empty()) {
+            self.unmarked.reset();
+        }
+
         let end = end_of(row);
         let key = |(index, value)| entry_key(row.entity_type, index, value, &end);
         difference(&old, &new).map(key).try_for_each(|key| self.rows.write(&[Change::Delete(&key)]))?;
@@ -184,6 +215,14 @@ impl SharedState {
 
     /// Returns the first entities that are left out of an index, because they exceed its limits. This may read a disk.
     pub(crate) fn left_out(&self, entity_type: u32, index: u64) -> io::Result<Vec<EntityId>> {
+        let resets = {
+            let unmarked = &self.lock().unmarked;
+            if unmarked.known.contains(&(entity_type, index)) {
+                return Ok(Vec::new());
+            }
+            unmarked.resets
+        };
+
         let prefix = entry_key(entity_type, LEFT_OUT, &index.to_be_bytes(), &[]);
         let mut ids = Vec::new();
         let mut rest = Some(Span::prefixed(prefix.clone()));
@@ -195,6 +234,10 @@ impl SharedState {
             rest = page.rest;
         }
         ids.truncate(LEFT_OUT_NAMED_MAX);
+
+        if ids.is_empty() {
+            self.lock().unmarked.add((entity_type, index), resets);
+        }
         Ok(ids)
     }
 
@@ -213,26 +256,107 @@ impl SharedState {
         let left_out = self.left_out(entity_type, range.index)?;
         let prefix = index_prefix(entity_type, range.index);
         let mut found = IndexPage { rest: Some(range.span), ..IndexPage::default() };
+        let read_max = if range.counts { COUNTED_ROWS_MAX } else { INDEX_PAGE_ROWS_MAX };
         let mut read = 0;
         while found.count < range.limit
-            && read < INDEX_PAGE_ROWS_MAX
+            && read < read_max
             && let Some(span) = &found.rest
         {
             // Each further page is larger, because the earlier ones had rows that do not count.
-            let rows_max = (range.limit - found.count).max(read).min(INDEX_PAGE_ROWS_MAX - read);
-            let page = self.named_rows(&prefix, span.within(&prefix), range.direction, rows_max)?;
+            let rows_max = (range.limit - found.count).max(read).min(read_max - read);
+            let keys = span.within(&prefix);
+            let (count, rest) = if range.counts {
+                let mut scan = RangeScan::counting(keys, range.direction, rows_max, MAP_PAGE_BYTES_MAX);
+                self.read(|rows| rows.range(&mut scan))?;
+                scan.count()
+            } else {
+                let page = self.named_rows(&prefix, keys, range.direction, rows_max)?;
+                let count = page.rows.len();
+                found.keys.extend(page.rows.into_iter().map(|(key, _)| key));
+                (count, page.rest)
+            };
             read += rows_max;
-            found.count += page.rows.len();
+            found.count += count;
+
             // The id of an index depends on its type. So the page may end at a removed entry, which has that type too.
-            found.rest = page.rest.map(|rest| {
+            found.rest = rest.map(|rest| {
                 let mut boundary = rest.start(range.direction).to_vec();
                 shorten_to_name(&mut boundary, &prefix);
                 span.rest_at(boundary, range.direction)
             });
-            if !range.counts {
-                found.keys.extend(page.rows.into_iter().map(|(key, _)| key));
-            }
         }
         Ok(self.is_complete(entity_type, range.index).then_some((found, left_out)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ledger::{Operation, pack};
+    use crate::raft::Machine;
+    use crate::storage::MemoryState;
+
+    const ORDERS: u32 = 7;
+    const INDEX: u64 = 9;
+
+    fn table() -> SharedState {
+        let mut state = GroupState::new(Box::new(MemoryState::default()));
+        state.complete.add(ORDERS, &[INDEX]);
+        SharedState::new(state)
+    }
+
+    fn store(table: &SharedState, id: &str, index: u64, value: u64) {
+        let values: Indexed = vec![(index, vec![value.to_be_bytes().to_vec()])];
+        table.lock().operate(ORDERS, id, &Operation::put(Space::Indexed, "", 0, pack(&values))).unwrap();
+    }
+
+    #[test]
+    fn an_entity_is_named_as_left_out_after_its_record_or_a_snapshot_has_marked_it() {
+        let marked = table();
+        let mut copy = table();
+        for table in [&marked, &copy] {
+            assert!(table.left_out(ORDERS, INDEX).unwrap().is_empty());
+        }
+
+        store(&marked, "ann", LEFT_OUT, INDEX);
+        let (head, rows) = marked.lock().whole().unwrap();
+        let mut staged = copy.stage().unwrap().unwrap();
+        staged.put(rows, Box::new(drop)).unwrap();
+        copy.restore(&head, Some(staged)).unwrap();
+
+        for table in [&marked, &copy, &marked] {
+            assert!(table.left_out(ORDERS, INDEX + 1).unwrap().is_empty());
+            assert_eq!(table.left_out(ORDERS, INDEX).unwrap(), [EntityId::from("ann")]);
+        }
+    }
+
+    #[test]
+    fn a_scan_that_a_mark_has_overtaken_is_not_remembered() {
+        let table = table();
+        let resets = table.lock().unmarked.resets;
+        store(&table, "ann", LEFT_OUT, INDEX);
+        table.lock().unmarked.add((ORDERS, INDEX), resets);
+        assert_eq!(table.left_out(ORDERS, INDEX).unwrap().len(), 1);
+    }
+
+    #[test]
+    fn a_count_continues_where_its_last_page_has_ended() {
+        let table = table();
+        let entries = COUNTED_ROWS_MAX + 100;
+        for number in 0..entries {
+            store(&table, &number.to_string(), INDEX, number as u64 / 3);
+        }
+
+        for direction in [Direction::Up, Direction::Down] {
+            let mut counts = Vec::new();
+            let mut rest = Some(Span::default());
+            while let Some(span) = rest {
+                let range = IndexRange { index: INDEX, span, direction, limit: usize::MAX, counts: true };
+                let (page, _) = table.look_up(ORDERS, range).unwrap().unwrap();
+                counts.push(page.count);
+                rest = page.rest;
+            }
+            assert_eq!(counts, [COUNTED_ROWS_MAX, 100], "{direction:?}");
+        }
     }
 }

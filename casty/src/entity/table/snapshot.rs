@@ -99,6 +99,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
     }
     (state.applied, state.handled, state.end) = (head.applied, handled, end);
     state.complete = complete;
+    state.unmarked.reset();
     state.mirrors = mirrors;
     state.loss_term = loss_term;
     state.sessions = SessionTable::from_parts(head.sessions);

@@ -9,7 +9,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::handled::HandledPosts;
-use super::indexes::CompleteIndexes;
+use super::indexes::{CompleteIndexes, UnmarkedIndexes};
 use super::mirrors::Mirrors;
 use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
@@ -31,6 +31,7 @@ pub(crate) struct GroupState {
     pub(super) sessions: SessionTable,
     pub(super) handled: HandledPosts,
     pub(super) complete: CompleteIndexes,
+    pub(super) unmarked: UnmarkedIndexes,
     pub(super) mirrors: Mirrors,
     pub(super) mirror_news: watch::Sender<()>,
     /// The index of the last command that was applied.
@@ -89,6 +90,7 @@ impl GroupState {
             sessions,
             handled,
             complete: CompleteIndexes::default(),
+            unmarked: UnmarkedIndexes::default(),
             mirrors: Mirrors::default(),
             mirror_news: watch::Sender::default(),
             applied: 0,

@@ -65,6 +65,20 @@ impl Cursor {
         }
         Ok(self.row())
     }
+
+    /// Calls `visit` with the remaining keys of the generation, until it returns `false`.
+    ///
+    /// This is for counting, and skips the checksums of the rows, which would take a third of its time. Their pages are verified.
+    pub(super) fn visit_keys(mut self, mut visit: impl FnMut(&[u8]) -> bool) -> Result<(), StorageError> {
+        while let Some(row) = if self.direction == Direction::Up { self.rows.next() } else { self.rows.next_back() } {
+            let (address, _) = row?;
+            let (group, number, key) = address.value();
+            if group != self.of.group.0 || number != self.of.number || !visit(key) {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Returns the first key that is greater than this one.

@@ -204,6 +204,9 @@ pub(super) fn range(
         Direction::Up => Cursor::up_from(view, of, &span.from)?,
         Direction::Down => Cursor::down_from(view, of, span.until.as_deref())?,
     };
+    if scan.is_counting() {
+        return Ok(cursor.visit_keys(|key| span.contains(key) && scan.offer(key, owns(buckets, key).then_some(&[])))?);
+    }
     while let Some(row) = cursor.advance_if(|key| span.contains(key))? {
         if !scan.offer(row.key(), owns(buckets, row.key()).then(|| row.value())) {
             break;
