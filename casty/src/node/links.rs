@@ -188,6 +188,10 @@ impl Links for NodeLinks {
     fn knows_chunk_windows(&self, peer: NodeKey) -> bool {
         self.supports(peer, Capability::ChunkWindows)
     }
+
+    fn knows_heartbeat_bundles(&self, peer: NodeKey) -> bool {
+        self.supports(peer, Capability::HeartbeatBundles)
+    }
 }
 
 impl FrameTransport for NodeLinks {

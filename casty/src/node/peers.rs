@@ -62,6 +62,8 @@ pub(crate) enum Capability {
     AvoidedLeaders,
     /// The name of a request's caller.
     CallerNames,
+    /// The heartbeats of several groups in one frame.
+    HeartbeatBundles,
     /// The news that a group may have lost committed entries.
     Losses,
     /// The mark that the cluster has had of a node.
@@ -85,7 +87,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            Losses | Marks | Sections | Sends | LeaderPolls => 5,
+            HeartbeatBundles | Losses | Marks | Sections | Sends | LeaderPolls => 5,
         }
     }
 }

@@ -62,4 +62,9 @@ pub trait Links: Send + Sync + 'static {
     fn knows_chunk_windows(&self, _peer: NodeKey) -> bool {
         false
     }
+
+    /// Returns whether a connected peer takes the heartbeats of several groups in one frame. Release 0.1.4 does not.
+    fn knows_heartbeat_bundles(&self, _peer: NodeKey) -> bool {
+        false
+    }
 }

@@ -14,7 +14,8 @@ pub struct RaftSettings {
     /// for no other node for this long. A leader stops reporting that it leads if no quorum has answered for twice as
     /// long.
     pub election_max: Duration,
-    /// How long a message that only announces a commit waits for an entry that can carry the commit instead.
+    /// How long a message that only announces a commit waits for an entry that can carry the commit instead, and the longest
+    /// time that a heartbeat or its answer waits for those of other groups.
     pub hold: Duration,
     /// The largest number of entries in one message.
     pub append_entries_max: u64,

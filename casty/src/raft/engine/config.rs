@@ -28,6 +28,8 @@ pub(super) fn config(group: GroupId, settings: &RaftSettings, may_elect: bool) -
         snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
         // Only `trim` purges the log.
         max_in_snapshot_log_to_keep: u64::MAX,
+        // One timer of the host starts the heartbeats of all groups, see `heartbeats`.
+        enable_tick: false,
         enable_pre_vote: Some(true),
         enable_elect: may_elect,
         // A leader that restarts has to stand for election like any other node.

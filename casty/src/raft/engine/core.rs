@@ -1,6 +1,8 @@
 //! The library's handle to the core of a group, which can be closed.
 
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use openraft::async_runtime::WatchReceiver;
@@ -19,11 +21,22 @@ pub(super) struct Core {
     pub(super) raft: Raft,
     closed: CancellationToken,
     pub(super) votes: VoteSaves,
+    /// Whether a confirmation of the leadership has needed heartbeats since their last round.
+    has_confirmed: Arc<AtomicBool>,
 }
 
 impl Core {
     pub(super) fn new(raft: Raft, votes: VoteSaves) -> Self {
-        Self { raft, closed: CancellationToken::new(), votes }
+        Self { raft, closed: CancellationToken::new(), votes, has_confirmed: Arc::default() }
+    }
+
+    pub(super) fn note_confirmation(&self) {
+        self.has_confirmed.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a confirmation was [noted](Self::note_confirmation) since the last call.
+    pub(super) fn take_has_confirmed(&self) -> bool {
+        self.has_confirmed.swap(false, Ordering::Relaxed)
     }
 
     /// Ends all running calls, and all later ones.

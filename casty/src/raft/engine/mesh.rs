@@ -5,22 +5,25 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::RwLock;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::assemblies::Assemblies;
 use super::chunk_room::ExtraChunks;
 use super::core::Core;
 use super::forgotten::Forgotten;
+use super::heartbeats::run_rounds;
 use super::history::History;
 use super::log::Unflushed;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
 use super::wire::{Envelope, Frame, Request, Response};
-use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
+use crate::base::{GroupId, NodeKey, StableMap, label, line, spawn_boxed, stable_hash_parts};
 use crate::raft::{DataSent, Links, RaftSettings, Retention};
 use crate::storage::{LogStore, MemoryBudget};
 
@@ -46,6 +49,8 @@ pub(in crate::raft) struct Mesh {
     pub(super) unflushed: Unflushed,
     pub(super) extra_chunks: ExtraChunks,
     runtime: OnceLock<Handle>,
+    /// The task that starts the heartbeats of all groups.
+    rounds: OnceLock<AbortHandle>,
 }
 
 /// An open group.
@@ -125,6 +130,7 @@ impl Mesh {
             retention: Arc::default(),
             unflushed: Unflushed::new(budget.logs),
             runtime: OnceLock::new(),
+            rounds: OnceLock::new(),
         })
     }
 
@@ -137,9 +143,22 @@ impl Mesh {
     }
 
     /// Adds an open group. Must be called on the runtime that runs the groups.
-    pub(super) fn add(&self, group: GroupId, open_group: OpenGroup) {
+    pub(super) fn add(self: &Arc<Self>, group: GroupId, open_group: OpenGroup) {
         self.runtime.get_or_init(Handle::current);
+        self.rounds
+            .get_or_init(|| spawn_boxed(run_rounds(Arc::downgrade(self), self.settings.heartbeat)).abort_handle());
         self.groups.write().insert(group, open_group);
+    }
+
+    /// Returns the groups that this node leads, as far as their cores know.
+    pub(super) fn led_groups(&self) -> Vec<(GroupId, Core)> {
+        let mut led = Vec::new();
+        for (group, OpenGroup { core, .. }) in self.groups.read().iter() {
+            if core.raft.server_metrics().borrow_watched().state.is_leader() {
+                led.push((*group, core.clone()));
+            }
+        }
+        led
     }
 
     /// Returns how many snapshots this host is sending.
@@ -160,8 +179,11 @@ impl Mesh {
         self.assemblies.remove(group);
     }
 
-    /// Closes everything that is open with the peers.
+    /// Ends the heartbeats for good, and closes everything that is open with the peers.
     pub(in crate::raft) fn clear(&self) {
+        if let Some(rounds) = self.rounds.get() {
+            rounds.abort();
+        }
         let peers = std::mem::take(&mut *self.peers.write());
         for peer in peers.into_values() {
             peer.close();

@@ -7,6 +7,7 @@ mod core;
 mod distance;
 mod forgotten;
 mod freeze;
+mod heartbeats;
 mod history;
 mod layout;
 mod leadership;
@@ -65,6 +66,8 @@ pub(crate) use replay::{Replayed, apply_splits};
 #[cfg(feature = "sim")]
 pub(crate) use samples::samples;
 pub(crate) use split::{Birth, Parent};
+#[cfg(test)]
+pub(super) use wire::BUNDLED_MAX;
 #[cfg(feature = "sim")]
 pub(crate) use wire::Envelope;
 
@@ -174,6 +177,7 @@ impl Engine {
         if leader.node != self.me {
             return false;
         }
+        self.core.note_confirmation();
         // This can take two round trips, because the heartbeat waits for the reply to the previous one.
         let read_index = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(patience);
         let linearizer = self.core.unless_closed(self.core.raft.get_read_linearizer(read_index)).await;

@@ -3,6 +3,7 @@
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 
+use super::heartbeats::HeartbeatBundle;
 use super::types::{AppendRequest, AppendResult};
 use super::wire::Response;
 use crate::base::{GroupId, StableMap};
@@ -31,9 +32,19 @@ pub(super) struct State {
     pub(super) asks: StableMap<u64, oneshot::Sender<Response>>,
     /// The sessions from the peer to this host, at most [`SERVED_MAX`].
     pub(super) served: StableMap<u64, Served>,
+    pub(super) bundle: HeartbeatBundle,
 }
 
 impl State {
+    /// Passes a reply of the peer to its session.
+    pub(super) fn pass_reply(&mut self, session: u64, reply: Reply) {
+        // The queue has room for the replies to all appends of the session. If it is full, the peer has sent too
+        // many replies, and the session ends.
+        if self.sessions.get(&session).is_some_and(|replies| replies.try_send(reply).is_err()) {
+            self.sessions.remove(&session);
+        }
+    }
+
     /// Adds a session from the peer. If there are too many, the oldest one ends.
     ///
     /// The frame that ends a session is dropped if its lane is full, so the oldest one has most likely ended already.

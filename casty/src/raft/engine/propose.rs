@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use parking_lot::Mutex;
 
@@ -64,7 +63,7 @@ impl Engine {
                 ForwardReason::LeaseExpired => {
                     // A lease counts from when its heartbeat became due, even if that had to wait for an earlier reply.
                     // A fresh heartbeat leaves more of the lease for the retry.
-                    _ = self.core.raft.trigger().heartbeat().now_or_never();
+                    self.core.request_heartbeats();
                     Refusal::NoQuorum
                 }
                 ForwardReason::LeadershipTransfer => Refusal::Transferring,

@@ -14,8 +14,7 @@ use crate::base::{ThreadRng, runs_test_cluster};
 
 /// The interval of the common ticks, counted from the first tick of the process.
 ///
-/// Each group has its own timers for heartbeats and elections. If they fire together, an idle node wakes up less often, and
-/// the heartbeats of several groups share a packet.
+/// Each group has its own timer for elections. If they fire together, an idle node wakes up less often.
 const TICK: Duration = Duration::from_millis(20);
 
 /// The library uses waits that are shorter than this to let other tasks catch up.

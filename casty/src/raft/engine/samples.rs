@@ -11,7 +11,7 @@ use openraft::{EntryPayload, Membership};
 
 use super::forgotten::LogEnd;
 use super::types::{AppendRequest, Command, EngineVote, Entry, LogId, SnapshotMeta, StoredMembership, log_id};
-use super::wire::{Chunk, Envelope, Frame, Part, Request, Response};
+use super::wire::{Chunk, Envelope, Frame, Heartbeat, HeartbeatAnswer, Part, Request, Response};
 use crate::base::GroupId;
 use crate::storage::LogPosition;
 
@@ -55,6 +55,11 @@ fn frames() -> Vec<Frame> {
         Response::LogEnd(LogEnd { last: None, leads: None, doubts: true }),
         Response::Done,
     ];
+    let heartbeat = |group, session| Heartbeat {
+        group: GroupId(group),
+        session,
+        request: AppendRequest { entries: Vec::new(), ..append(vote) },
+    };
     let mut frames = vec![
         Frame::Append { session: 5, number: 0, request: append(vote) },
         Frame::Heartbeat { session: 5, request: AppendRequest { entries: Vec::new(), ..append(vote) } },
@@ -63,6 +68,11 @@ fn frames() -> Vec<Frame> {
         Frame::Appended { session: 5, number: 3, result: Err(AppendError::Conflict { log_id: at(9), hint: None }) },
         Frame::Appended { session: 5, number: 4, result: Err(AppendError::HigherVote(vote)) },
         Frame::Gone { session: 5 },
+        Frame::Heartbeats(vec![heartbeat(1, 5), heartbeat(300, 6)]),
+        Frame::HeartbeatAnswers(vec![
+            HeartbeatAnswer { session: 5, result: Ok(last) },
+            HeartbeatAnswer { session: 6, result: Err(AppendError::HigherVote(vote)) },
+        ]),
     ];
     frames.extend(requests.into_iter().map(|request| Frame::Ask { id: 6, request }));
     frames.extend(responses.into_iter().map(|response| Frame::Answer { id: 6, response }));

@@ -15,7 +15,7 @@ use super::peer::{IN_FLIGHT_MAX, Served};
 use super::quiet::aloud;
 use super::transfers::INSTALL_WAIT;
 use super::types::{AppendRequest, EngineVote, TypeConfig};
-use super::wire::{Envelope, Frame, Request, Response};
+use super::wire::{Envelope, Frame, Heartbeat, HeartbeatAnswer, Request, Response};
 use crate::base::{GroupId, NodeKey, spawn_boxed_on};
 use crate::raft::LeaderId;
 
@@ -43,17 +43,15 @@ impl Mesh {
                     self.send(from, group, Frame::Gone { session });
                 }
             }
-            Frame::Heartbeat { session, request } => self.heartbeat(from, group, session, request),
+            Frame::Heartbeat { session, request } => self.serve_heartbeat(from, Heartbeat { group, session, request }),
+            Frame::Heartbeats(heartbeats) => self.serve_bundle(from, heartbeats),
             Frame::End { session } => drop(self.peer(from).lock().served.remove(&session)),
-            Frame::Appended { session, number, result } => {
+            Frame::Appended { session, number, result } => self.peer(from).lock().pass_reply(session, (number, result)),
+            Frame::HeartbeatAnswers(answers) => {
                 let peer = self.peer(from);
                 let mut state = peer.lock();
-                // The queue has room for the replies to all appends of the session. If it is full, the peer has sent too
-                // many replies, and the session ends.
-                let taken =
-                    state.sessions.get(&session).is_none_or(|replies| replies.try_send((number, result)).is_ok());
-                if !taken {
-                    state.sessions.remove(&session);
+                for HeartbeatAnswer { session, result } in answers {
+                    state.pass_reply(session, (0, result));
                 }
             }
             Frame::Gone { session } => drop(self.peer(from).lock().sessions.remove(&session)),
@@ -147,26 +145,6 @@ impl Mesh {
         if self.peer(from).lock().served.remove(&session).is_some() {
             self.send(from, group, Frame::Gone { session });
         }
-    }
-
-    fn heartbeat(self: &Arc<Self>, from: NodeKey, group: GroupId, session: u64, request: AppendRequest) {
-        let permit = self.requests.clone().try_acquire_owned().ok();
-        let open_group = self.open_group(group).filter(|open_group| !open_group.lacks_space_for(&request));
-        let open_group = open_group.filter(|open_group| open_group.takes(from, &request));
-        let Some(((open_group, runtime), permit)) = open_group.zip(self.runtime()).zip(permit) else {
-            self.send(from, group, Frame::Gone { session });
-            return;
-        };
-        let mesh = self.clone();
-        spawn_boxed_on(runtime, async move {
-            let core = &open_group.core;
-            let frame = match core.unless_closed(core.raft.append_entries(request)).await {
-                Some(Ok(result)) => Frame::Appended { session, number: 0, result },
-                Some(Err(_)) | None => Frame::Gone { session },
-            };
-            mesh.send(from, group, frame);
-            drop(permit);
-        });
     }
 
     fn answer(self: &Arc<Self>, from: NodeKey, group: GroupId, id: u64, request: Request) {

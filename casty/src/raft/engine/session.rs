@@ -15,7 +15,7 @@ use super::mesh::Mesh;
 use super::network::unreachable;
 use super::peer::{IN_FLIGHT_MAX, Peer, Reply};
 use super::types::{AppendRequest, AppendResult, TypeConfig};
-use super::wire::Frame;
+use super::wire::{Frame, Heartbeat};
 use crate::base::{GroupId, NodeKey};
 use crate::raft::DataSent;
 
@@ -94,7 +94,8 @@ impl<S> Session<S> {
         let Route { mesh, to, group, heartbeat } = &self.route;
         let session = self.id;
         let sent = if *heartbeat {
-            if mesh.send(*to, *group, Frame::Heartbeat { session, request }) { DataSent::Yes } else { DataSent::No }
+            let is_queued = mesh.send_heartbeat(*to, &self.peer, Heartbeat { group: *group, session, request });
+            if is_queued { DataSent::Yes } else { DataSent::No }
         } else {
             mesh.send_data(*to, *group, Frame::Append { session, number: self.sent, request })
         };

@@ -12,6 +12,9 @@ use super::types::{AppendRequest, AppendResult, EngineVote, LogId, SnapshotMeta,
 use crate::base::{GroupId, line, stable_hash_parts};
 use crate::codec;
 
+/// The most heartbeats in one frame.
+pub(in crate::raft) const BUNDLED_MAX: usize = 256;
+
 /// A frame between two replicas of a group.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Envelope {
@@ -51,6 +54,27 @@ pub(super) enum Frame {
     Ask { id: u64, request: Request },
     /// The response to a request.
     Answer { id: u64, response: Response },
+    /// Leader to follower: the heartbeats of several groups. This and the next frame belong to level 5, and the group of their
+    /// envelope has no meaning.
+    Heartbeats(Vec<Heartbeat>),
+    /// Follower to leader: the answers to such heartbeats. Refusals have frames of their own.
+    HeartbeatAnswers(Vec<HeartbeatAnswer>),
+}
+
+/// The heartbeat of one group.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Heartbeat {
+    pub(super) group: GroupId,
+    pub(super) session: u64,
+    #[serde(with = "layout")]
+    pub(super) request: AppendRequest,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct HeartbeatAnswer {
+    pub(super) session: u64,
+    #[serde(with = "layout")]
+    pub(super) result: AppendResult,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -181,7 +205,12 @@ impl Envelope {
         {
             return Err("the entries of an append are not consecutive".into());
         }
-        if envelope.frame.indexes().into_iter().flatten().any(|index| index > INDEX_MAX) {
+        if let Frame::Heartbeats(heartbeats) = &envelope.frame
+            && (heartbeats.len() > BUNDLED_MAX || heartbeats.iter().any(|it| !it.request.entries.is_empty()))
+        {
+            return Err(format!("a frame has more than {BUNDLED_MAX} heartbeats, or one with entries"));
+        }
+        if envelope.frame.highest_index() > Some(INDEX_MAX) {
             return Err(format!("a log index is larger than {INDEX_MAX}"));
         }
         Ok(envelope)
@@ -193,37 +222,49 @@ impl Envelope {
 const INDEX_MAX: u64 = u64::MAX / 2;
 
 impl Frame {
-    /// Returns the log indexes in the frame. For entries, the last index is enough, because they are consecutive.
-    fn indexes(&self) -> [Option<u64>; 3] {
-        let index = |id: &Option<LogId>| id.map(|id| id.index);
+    /// Returns the highest log index in the frame.
+    fn highest_index(&self) -> Option<u64> {
         match self {
-            Self::Append { request, .. } | Self::Heartbeat { request, .. } => {
-                let last = request.entries.last().map(|entry| entry.log_id.index);
-                [index(&request.prev_log_id), last, index(&request.leader_commit)]
-            }
-            Self::Appended { result: Ok(matching), .. } => [index(matching), None, None],
-            Self::Appended { result: Err(AppendError::Conflict { log_id: at, .. }), .. } => {
-                [Some(at.index), None, None]
-            }
-            Self::Ask { request, .. } => request.indexes(),
-            Self::Answer { response: Response::Vote(vote), .. } => [index(&vote.last_log_id), None, None],
-            Self::Answer { response: Response::LogEnd(end), .. } => [end.last.map(|(_, index)| index), None, None],
-            Self::Appended { .. } | Self::End { .. } | Self::Gone { .. } | Self::Answer { .. } => [None; 3],
+            Self::Append { request, .. } | Self::Heartbeat { request, .. } => highest_in_append(request),
+            Self::Heartbeats(heartbeats) => heartbeats.iter().filter_map(|it| highest_in_append(&it.request)).max(),
+            Self::Appended { result, .. } => index_in_result(result),
+            Self::HeartbeatAnswers(answers) => answers.iter().filter_map(|it| index_in_result(&it.result)).max(),
+            Self::Ask { request, .. } => request.highest_index(),
+            Self::Answer { response: Response::Vote(vote), .. } => index(&vote.last_log_id),
+            Self::Answer { response: Response::LogEnd(end), .. } => end.last.map(|(_, index)| index),
+            Self::End { .. } | Self::Gone { .. } | Self::Answer { .. } => None,
         }
     }
 }
 
 impl Request {
-    fn indexes(&self) -> [Option<u64>; 3] {
-        let index = |id: &Option<LogId>| id.map(|id| id.index);
+    fn highest_index(&self) -> Option<u64> {
         match self {
-            Self::Vote(vote) | Self::PreVote(vote) => [index(&vote.last_log_id), None, None],
-            Self::Transfer(transfer) => [transfer.last_log_id().map(|id| id.index), None, None],
-            Self::Chunk(Chunk { meta, .. }) => [index(&meta.last_log_id), index(meta.last_membership.log_id()), None],
+            Self::Vote(vote) | Self::PreVote(vote) => index(&vote.last_log_id),
+            Self::Transfer(transfer) => transfer.last_log_id().map(|id| id.index),
+            Self::Chunk(Chunk { meta, .. }) => index(&meta.last_log_id).max(index(meta.last_membership.log_id())),
             Self::LogEnd | Self::Snapshot | Self::Apply { .. } | Self::PrepareSplit { .. } | Self::Follows { .. } => {
-                [None; 3]
+                None
             }
         }
+    }
+}
+
+fn index(id: &Option<LogId>) -> Option<u64> {
+    id.map(|id| id.index)
+}
+
+fn highest_in_append(request: &AppendRequest) -> Option<u64> {
+    // The last entry is enough, because the entries are consecutive.
+    let last = request.entries.last().map(|entry| entry.log_id.index);
+    index(&request.prev_log_id).max(last).max(index(&request.leader_commit))
+}
+
+fn index_in_result(result: &AppendResult) -> Option<u64> {
+    match result {
+        Ok(matching) => index(matching),
+        Err(AppendError::Conflict { log_id, .. }) => Some(log_id.index),
+        Err(_) => None,
     }
 }
 
@@ -266,6 +307,25 @@ mod tests {
     fn entries_that_are_not_consecutive_are_refused() {
         assert!(is_accepted(&append(None, &[0, 1, 2])) && is_accepted(&append(Some(6), &[7, 8])));
         assert!(!is_accepted(&append(None, &[1])) && !is_accepted(&append(Some(6), &[7, 9])));
+    }
+
+    #[test]
+    fn a_bundle_of_heartbeats_is_checked_like_its_parts_and_has_a_limit() {
+        let bundle = |count: usize, previous: u64, entries: &[u64]| {
+            let heartbeat = |_| {
+                let Frame::Append { request, .. } = append(Some(previous), entries).frame else { unreachable!() };
+                Heartbeat { group: GroupId(1), session: 1, request }
+            };
+            Envelope { group: GroupId::META, frame: Frame::Heartbeats((0..count).map(heartbeat).collect()) }
+        };
+        assert!(is_accepted(&bundle(BUNDLED_MAX, INDEX_MAX, &[])));
+        assert!(!is_accepted(&bundle(BUNDLED_MAX + 1, 6, &[])));
+        assert!(!is_accepted(&bundle(2, INDEX_MAX + 1, &[])));
+        assert!(!is_accepted(&bundle(2, 6, &[7])));
+
+        let result = Ok(Some(log_id(LogPosition { term: 1, index: u64::MAX })));
+        let frame = Frame::HeartbeatAnswers(vec![HeartbeatAnswer { session: 1, result }]);
+        assert!(!is_accepted(&Envelope { group: GroupId::META, frame }));
     }
 
     #[test]

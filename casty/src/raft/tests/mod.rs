@@ -8,6 +8,7 @@ mod durable;
 mod errors;
 mod full;
 mod halves;
+mod heartbeats;
 mod leaders;
 mod logs;
 mod net;

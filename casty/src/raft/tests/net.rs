@@ -23,7 +23,7 @@ struct Inner {
     cut: HashSet<(NodeKey, NodeKey)>,
     /// The nodes that have lost their state for good.
     lost: HashSet<NodeKey>,
-    /// The nodes that cannot say which leader they follow, and take one chunk at a time.
+    /// The nodes that cannot say which leader they follow, and take one chunk and one heartbeat at a time.
     older: HashSet<NodeKey>,
     /// How many frames were sent.
     frames: u64,
@@ -178,6 +178,10 @@ impl Links for NodeLinks {
 
     fn knows_chunk_windows(&self, peer: NodeKey) -> bool {
         !self.net.inner.lock().older.contains(&peer)
+    }
+
+    fn knows_heartbeat_bundles(&self, peer: NodeKey) -> bool {
+        self.is_up(peer) && !self.net.inner.lock().older.contains(&peer)
     }
 
     fn is_lost(&self, peer: NodeKey) -> bool {

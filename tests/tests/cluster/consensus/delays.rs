@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use casty::cluster::{Listener, Net, Stream};
@@ -21,6 +22,7 @@ pub(super) struct Delays {
     round_trips: watch::Sender<RoundTrips>,
     /// The bandwidth of each connection, in megabits a second.
     megabits: watch::Sender<f64>,
+    frames: Arc<AtomicU64>,
 }
 
 /// The network as one node sees it.
@@ -39,6 +41,7 @@ impl Delays {
             memory: Arc::default(),
             round_trips: watch::Sender::new(Box::new(move |_, _| round_trip)),
             megabits: watch::Sender::new(f64::INFINITY),
+            frames: Arc::default(),
         }
     }
 
@@ -56,6 +59,23 @@ impl Delays {
         self.megabits.send_replace(megabits);
     }
 
+    /// Returns how many frames all nodes have sent.
+    pub(super) fn frames(&self) -> u64 {
+        self.frames.load(Ordering::Relaxed)
+    }
+
+    /// Counts the whole frames at the start of these bytes, and removes them.
+    fn count_frames(&self, bytes: &mut Vec<u8>) {
+        let mut rest = &bytes[..];
+        while let Some((length, body)) = rest.split_first_chunk()
+            && let Some(next) = body.get(u32::from_le_bytes(*length) as usize..)
+        {
+            self.frames.fetch_add(1, Ordering::Relaxed);
+            rest = next;
+        }
+        bytes.drain(..bytes.len() - rest.len());
+    }
+
     fn round_trip(&self, (a, b): (usize, usize)) -> Duration {
         Duration::from_millis(self.round_trips.borrow()(a, b))
     }
@@ -65,6 +85,7 @@ impl Delays {
         let (sent, mut in_flight) = mpsc::unbounded_channel();
         let send = async move {
             let mut bytes = Vec::with_capacity(64 << 10);
+            let mut uncounted = Vec::new();
             let mut free_at = Instant::now();
             while from.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
                 let seconds = 8.0 * bytes.len() as f64 / (*self.megabits.borrow() * 1e6);
@@ -72,7 +93,8 @@ impl Delays {
                 // Timers round up to a millisecond, which would lengthen every round trip.
                 let queued = Duration::from_millis((free_at - Instant::now()).as_millis() as u64);
                 _ = sent.send((Instant::now() + queued + self.round_trip(link) / 2, bytes.clone()));
-                bytes.clear();
+                uncounted.append(&mut bytes);
+                self.count_frames(&mut uncounted);
             }
         };
         let deliver = async {

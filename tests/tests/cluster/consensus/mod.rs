@@ -3,6 +3,7 @@
 mod delays;
 mod elections;
 mod log;
+mod many_groups;
 mod regions;
 mod round_trips;
 mod slow_links;
