@@ -153,6 +153,8 @@ pub struct DiskVitals {
     pub(crate) space: Option<(u64, u64)>,
     /// The counts of a [`Tally`](crate::base::Tally).
     pub(crate) sync_times: Vec<u64>,
+    /// Whether the writer has lately had checkpoints to write for most of the time.
+    pub(crate) is_busy: bool,
 }
 
 /// The error of a backup.

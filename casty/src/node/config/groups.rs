@@ -23,8 +23,7 @@ impl NodeConfig {
     /// processor time or memory. If the number is set, groups also split to give each node its share of the entities.
     ///
     /// Groups split when nodes join or tables grow, each into 128 at most, and they never merge. Few groups make large batches, which cost less for each write.
-    /// But the requests to a group pass through one task, so on machines with many cores, start with about one group for every four
-    /// cores of the cluster.
+    /// Machines with many cores need no more groups, because all groups of a node share the one writer of its store.
     ///
     /// If founders differ, the highest number wins. If one of them runs casty 0.1.0 or has [`level_max(0)`](Self::level_max), all use
     /// four groups for each founder. An existing cluster ignores the setting.

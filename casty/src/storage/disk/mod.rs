@@ -65,6 +65,7 @@ mod tests;
 mod unsynced;
 mod work;
 mod writer;
+mod writer_load;
 
 use std::io;
 use std::path::{Path, PathBuf};

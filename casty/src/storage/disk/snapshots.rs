@@ -140,7 +140,9 @@ impl DiskSnapshots {
         newest.through = Some(snapshot.through);
         let saving = newest.saving.clone();
         saving.fetch_add(1, Ordering::AcqRel);
+        let unfinished = self.writer.load.start_checkpoint();
         let saved: Flushed = Box::new(move |result| {
+            drop(unfinished);
             if let (Ok(()), Some(unsaved)) = (&result, unsaved) {
                 unsaved.saved();
             }

@@ -29,6 +29,7 @@ use super::slow_disk::SlowDisk;
 use super::synced_journal::{Backlog, SyncedJournal};
 use super::tables::has_entry;
 use super::work::{Checkpoint, Queued, Work};
+use super::writer_load::WriterLoad;
 use super::{StoreError, beside};
 use crate::base::{GroupId, line};
 use crate::storage::{DiskTrouble, DiskVitals, Flushed, LogPosition, MemoryBudget};
@@ -52,6 +53,7 @@ pub(super) struct Writer {
     newest: AtomicU32,
     meters: Arc<Meters>,
     pace: Arc<Pace>,
+    pub(super) load: WriterLoad,
     /// Whether the log has said that the disk has trouble.
     has_warned: AtomicBool,
     /// Set when the folder is free. `None` for a file without a folder.
@@ -171,6 +173,7 @@ impl Writer {
             newest: newest.into(),
             meters: Arc::new(meters),
             pace,
+            load: WriterLoad::default(),
             has_warned: AtomicBool::new(false),
             released,
         };
@@ -262,6 +265,7 @@ impl Writer {
 
     /// Updates the metrics of the disk, and logs when trouble begins or ends.
     pub(super) fn measure(&self) {
+        self.load.sample();
         let trouble = self.trouble();
         let Some(open) = &*self.open.read() else { return };
         self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
@@ -300,7 +304,9 @@ impl Writer {
     pub(super) fn vitals(&self) -> DiskVitals {
         let space = self.open.read().as_ref().and_then(|open| open.file.disk_bytes());
         let space = space.map(|(used, free)| (used, used.saturating_add(free)));
-        DiskVitals { space, sync_times: self.meters.sync_times.counts() }
+        // A disk that hangs or is full holds up checkpoints at any load.
+        let is_busy = self.load.is_busy() && self.pace.trouble().is_none() && self.space() == Space::Enough;
+        DiskVitals { space, sync_times: self.meters.sync_times.counts(), is_busy }
     }
 
     /// Returns an error if large work that can wait must not be queued, because it would take the space that entries and votes

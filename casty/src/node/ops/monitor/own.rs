@@ -314,7 +314,8 @@ impl OwnFigures {
 
     pub(super) fn sections(&self) -> Sections {
         let splits = self.reconciler.waiting_splits().into_iter().map(|(group, voters)| WaitingSplit { group, voters });
-        Sections { damage: self.damage(), network: self.network(), splits: splits.collect() }
+        let has_busy_writer = self.core.stores().vitals().is_some_and(|disk| disk.is_busy);
+        Sections { damage: self.damage(), network: self.network(), splits: splits.collect(), has_busy_writer }
     }
 
     pub(crate) fn damage(&self) -> Vec<DamagedNode> {

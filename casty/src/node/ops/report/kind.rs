@@ -169,4 +169,6 @@ pub enum FindingKind {
     DiskRepaired,
     /// Reminders, posts or flows fail because they exceed a limit.
     WorkOverLimit,
+    /// The writer of a node's store hardly keeps up with the changed state.
+    StoreBusy,
 }

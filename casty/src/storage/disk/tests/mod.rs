@@ -20,6 +20,7 @@ mod splits;
 mod staged;
 mod synced_journal;
 mod unsynced;
+mod writer_load;
 
 use std::path::Path;
 use std::sync::Arc;

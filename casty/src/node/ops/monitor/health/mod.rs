@@ -181,6 +181,18 @@ mod tests {
     }
 
     #[test]
+    fn a_busy_writer_is_a_note() {
+        let topology = topology();
+        let mut survey = survey(&topology, "abcde", "", |_| {});
+        figures(&mut survey, 'b').sections.has_busy_writer = true;
+
+        let health = survey.health(StuckCount::default());
+        assert_eq!((health.status, health.may_fail), (Status::Ok, Some(1)));
+        let note = health.findings.iter().find(|finding| finding.kind == FindingKind::StoreBusy).unwrap();
+        assert_eq!(note.text, "b has a store whose writer is busy most of the time.");
+    }
+
+    #[test]
     fn a_node_that_is_stopping_is_not_said_to_be_behind() {
         let topology = topology();
         let [first, second, _] = replicas(&topology);

@@ -4,12 +4,16 @@ use super::survey::{Standing, Survey};
 use crate::base::NodeKey;
 use crate::node::ops::monitor::protocol::sections::LinkState;
 use crate::node::ops::monitor::protocol::vitals::Vitals;
-use crate::node::ops::report::Status::{Degraded, Unavailable};
+use crate::node::ops::report::Status::{self, Degraded, Unavailable};
 use crate::node::ops::report::{Finding, FindingKind};
 use crate::storage::DiskTrouble;
 
 const CHECK_DISK: &str = "Check the disk and its volume. Stop no other node meanwhile. If it does not recover, stop \
                           this node and replace it.";
+
+const RELIEVE_WRITER: &str = "Writes slow down if the load grows. Use a faster disk or faster cores, or spread the groups over \
+                              more nodes than each has replicas. More groups on the same nodes don't help, because they share \
+                              the writer.";
 
 impl Vitals {
     /// Returns whether links of the node may be missing for a reason that has its own finding, or ends by itself.
@@ -46,6 +50,16 @@ impl Survey<'_> {
                 &with(DiskTrouble::IsVerySlow),
                 ["has a very slow disk", "have very slow disks"],
                 CHECK_DISK,
+            ),
+            self.finding(
+                FindingKind::StoreBusy,
+                Status::Ok,
+                &self.nodes(|node| self.vitals.get(&node).is_some_and(|it| it.sections.has_busy_writer)),
+                [
+                    "has a store whose writer is busy most of the time",
+                    "have stores whose writers are busy most of the time",
+                ],
+                RELIEVE_WRITER,
             ),
         ];
         findings.into_iter().flatten().collect()

@@ -108,6 +108,7 @@ pub(crate) fn samples() -> Vec<Query> {
     };
     let splits = vec![WaitingSplit { group: GroupId(3), voters: vec![NodeKey(300)] }];
     let more_sections = Sections { network, splits, ..Sections::default() }.to_tagged();
+    let busy_writer = Sections { has_busy_writer: true, ..Sections::default() }.to_tagged();
 
     let answers = [
         Answer::Vitals(Box::new(vitals)),
@@ -120,6 +121,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Notices(Box::default(), Box::default(), Troubles::default(), notices),
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), sections),
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), more_sections),
+        Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), busy_writer),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

@@ -13,6 +13,7 @@ use crate::codec::own::encode;
 const DAMAGE: u16 = 1;
 const NETWORK: u16 = 2;
 const SPLITS: u16 = 3;
+const BUSY_WRITER: u16 = 5;
 
 /// The sections in a frame, each with its tag. Empty ones are left out.
 pub(crate) type TaggedSections = Vec<(u16, Bytes)>;
@@ -25,6 +26,8 @@ pub(crate) struct Sections {
     pub(crate) network: NetworkView,
     /// The splits that wait in the groups that it leads.
     pub(crate) splits: Vec<WaitingSplit>,
+    /// Whether the writer of its store is busy most of the time. This section has no content.
+    pub(crate) has_busy_writer: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +85,9 @@ impl Sections {
         if !self.splits.is_empty() {
             tagged.push((SPLITS, encode(&self.splits).unwrap_or_default().into()));
         }
+        if self.has_busy_writer {
+            tagged.push((BUSY_WRITER, Bytes::new()));
+        }
         tagged
     }
 
@@ -92,6 +98,7 @@ impl Sections {
             damage: section(DAMAGE).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
             network: section(NETWORK).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
             splits: section(SPLITS).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
+            has_busy_writer: section(BUSY_WRITER).is_some(),
         }
     }
 }
@@ -106,6 +113,7 @@ mod tests {
             damage: vec![DamagedNode { node: NodeKey(7), why: "w".to_owned(), obstacle: None }],
             network: NetworkView { slow_lookup_ms: Some(5_000), ..NetworkView::default() },
             splits: vec![WaitingSplit { group: GroupId(1), voters: vec![NodeKey(7)] }],
+            has_busy_writer: true,
         };
         let mut tagged = sections.to_tagged();
         tagged.insert(0, (999, Bytes::from_static(b"later")));
