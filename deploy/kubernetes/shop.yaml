@@ -132,7 +132,7 @@ spec:
             # Set this to "true" once the cluster runs. Pods with empty volumes then never found a second cluster.
             - { name: CASTY_JOIN_ONLY, value: "false" }
             - { name: CASTY_DATA_DIR, value: /var/lib/shop/data }
-            # With the default number of live entities, this fits the limit of memory below. Raise the two together.
+            # This is for stored data. Loaded entities get most of the rest of the memory limit below.
             - { name: CASTY_MEMORY_BUDGET, value: 128MiB }
             - { name: CASTY_SECRET_FILE, value: /etc/shop/secret }
             - { name: CASTY_HTTP_API, value: "0.0.0.0:8080" }

@@ -23,6 +23,8 @@ mod list;
 mod log_throttle;
 pub(crate) mod meters;
 mod patience;
+#[cfg(feature = "cluster")]
+mod process_memory;
 mod range;
 mod request;
 mod rng;
@@ -62,6 +64,8 @@ pub(crate) use lineage::{Lineage, Work, may_log};
 pub(crate) use list::list;
 pub(crate) use log_throttle::LogThrottle;
 pub(crate) use patience::{Elapsed, ReusableTimeout};
+#[cfg(feature = "cluster")]
+pub(crate) use process_memory::{MemoryLimit, resident_bytes};
 pub use range::RangeScan;
 pub(crate) use range::{Direction, Page, Span};
 pub use request::{Caller, Callers, RequestId, SessionId};

@@ -13,7 +13,11 @@ use super::HOOK_SHARD;
 use crate::actor::AskFailure;
 use crate::base::RequestId;
 
-/// The committed version of one cell, the number of its handlers whose messages have left, and its cancelled deliveries.
+/// The size of a state is rounded up to a multiple of this, so that most writes don't change it.
+const STATE_BYTES_STEP: usize = 256;
+
+/// The committed version of one cell, the number of its handlers whose messages have left, its cancelled deliveries, and the size
+/// of its state.
 pub struct Progress {
     committed: AtomicU64,
     released: AtomicU64,
@@ -22,6 +26,7 @@ pub struct Progress {
     abandoned: AtomicBool,
     /// How often the entity was deleted.
     deletes: AtomicU32,
+    state_bytes: AtomicU32,
     stopping: Notify,
     waiting: Mutex<Vec<Waker>>,
     /// The numbers of deliveries, counted from 1.
@@ -51,6 +56,7 @@ impl Progress {
             stopped: AtomicBool::new(false),
             abandoned: AtomicBool::new(false),
             deletes: AtomicU32::new(0),
+            state_bytes: AtomicU32::new(0),
             stopping: Notify::new(),
             waiting: Mutex::default(),
             cancelled: Mutex::default(),
@@ -72,6 +78,16 @@ impl Progress {
     /// Returns the version of the last committed record.
     pub(super) fn committed(&self) -> u64 {
         self.committed.load(Ordering::Acquire)
+    }
+
+    /// Notes the encoded size of the state. The region reads it when the cell has started, and after each record.
+    pub(crate) fn set_state_bytes(&self, bytes: usize) {
+        let rounded = bytes.next_multiple_of(STATE_BYTES_STEP);
+        self.state_bytes.store(u32::try_from(rounded).unwrap_or(u32::MAX), Ordering::Relaxed);
+    }
+
+    pub(crate) fn state_bytes(&self) -> u32 {
+        self.state_bytes.load(Ordering::Relaxed)
     }
 
     /// Notes that the messages of the first `sends` sending handlers have left.

@@ -126,6 +126,7 @@ impl Records {
         if let Some((kept, narrowed)) = narrowed {
             state.keep(kept, &narrowed);
         }
+        shared.progress.set_state_bytes(state.bytes());
         let records = Self { version, state, stored, data, restored_as: None };
         instance.existence().has_state = records.has_state();
         records.watch(instance);
@@ -374,6 +375,10 @@ impl Recorder<'_> {
         if !has_state && !records.state.layout().fields.is_empty() && self.host.may_delete() {
             // The table keeps no row for an entity without state.
             change = Some(DELETE.into());
+        }
+        if changes_state {
+            // A deleted actor is replaced only after the report of this record.
+            self.shared.progress.set_state_bytes(if has_state { records.state.bytes() } else { 0 });
         }
         records.version += 1;
         let record = RecordFacts { version: records.version, exists: exists || has_state, changes_state };

@@ -64,6 +64,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         audit_keep(keys.audit_keep),
         window(keys.window),
         live_entities_max(keys.live_entities_max),
+        entity_memory_budget(keys.entity_memory_budget.map(|size| size.0)),
         memory_budget(keys.memory_budget.map(|size| size.0)),
         compression(keys.compression.map(|compression| compression.0)),
         level_max(keys.level_max),

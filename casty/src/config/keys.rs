@@ -89,6 +89,7 @@ keys! {
     connect_timeout: Duration,
     window: usize,
     live_entities_max: usize,
+    entity_memory_budget: units::Size,
     memory_budget: units::Size,
     compression: CompressAbove,
     self_repair: bool,

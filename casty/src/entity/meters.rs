@@ -56,7 +56,7 @@ pub(crate) struct EntityMeters {
     changed: AtomicU64,
     failed_unasked: AtomicU64,
     idle: Counter,
-    /// Entities that ended because the node had too many.
+    /// Entities that ended because the node needed room.
     crowded: Counter,
     /// Messages that were accepted and not handled yet.
     queued: Gauge,
@@ -255,7 +255,7 @@ impl EntityMeters {
         self.queued.decrement(unhandled as f64);
     }
 
-    /// Counts an entity that was asked to leave memory: because it was idle, or because the node has too many.
+    /// Counts an entity that was asked to leave memory: because it was idle, or because the node needs room.
     pub(super) fn passivated(&self, crowded: bool) {
         if crowded { &self.crowded } else { &self.idle }.increment(1);
     }

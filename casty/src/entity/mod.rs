@@ -68,7 +68,7 @@ pub(crate) use programs::{ActorOutline, Outline};
 pub(crate) use protocol::{Announcement, Leading, decode_to_region, decode_to_router};
 #[cfg(feature = "sim")]
 pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, encode_to_router};
-pub(crate) use region::{Expiry, LiveEntities, Region, Regions, Replies};
+pub(crate) use region::{EntityBudget, EntityMemory, Expiry, LiveEntities, Region, Regions, Replies};
 pub(crate) use router::{CallCount, FailureKind, LOOK_UP_NAME, LOOK_UP_TAG, SentCalls};
 pub(crate) use router::{Router, RouterSettings};
 pub(crate) use settings::EntityOptions;

@@ -26,6 +26,8 @@ pub(crate) struct History {
     records: Vec<Bytes>,
     /// The number of events in `records`.
     count: usize,
+    /// Their size.
+    event_bytes: usize,
 }
 
 impl History {
@@ -38,13 +40,23 @@ impl History {
     ) -> Result<Self, DecodeError> {
         let count = records.iter().map(|events| count_events(events)).sum::<Result<_, _>>()?;
         let next_snapshot_at = snapshot_every as usize;
-        Ok(Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: true, records, count })
+        let event_bytes = records.iter().map(Bytes::len).sum();
+        Ok(Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: true, records, count, event_bytes })
     }
 
     /// Creates the history of a state that is not stored yet, or is stored in an older version.
     pub(super) fn unstored(layout: &'static Layout, snapshot_every: u32, snapshot: Bytes) -> Self {
         let next_snapshot_at = snapshot_every as usize;
-        Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: false, records: Vec::new(), count: 0 }
+        Self {
+            layout,
+            snapshot_every,
+            next_snapshot_at,
+            snapshot,
+            stored: false,
+            records: Vec::new(),
+            count: 0,
+            event_bytes: 0,
+        }
     }
 
     /// Lets all further records append events. They may also change fields that this program does not know, and a snapshot would lose that.
@@ -55,6 +67,11 @@ impl History {
     /// Returns whether the snapshot is stored in the version of the layout.
     pub(super) fn is_stored(&self) -> bool {
         self.stored
+    }
+
+    /// Returns the size of the snapshot and of the events after it.
+    pub(super) fn bytes(&self) -> usize {
+        self.snapshot.len() + self.event_bytes
     }
 
     /// Returns the last snapshot, and the events after it.
@@ -95,6 +112,7 @@ impl History {
         }
         limits.check(events.len())?;
         let change = ChangeBytes::Events(&events).encode()?;
+        self.event_bytes += events.len();
         self.records.push(events.into());
         self.count += count;
         Ok(Some(change))
@@ -113,6 +131,7 @@ impl History {
         (self.snapshot, self.stored, self.count) = (state.into(), true, 0);
         self.next_snapshot_at = self.snapshot_every as usize;
         self.records.clear();
+        self.event_bytes = 0;
         Ok(change)
     }
 }
@@ -161,6 +180,7 @@ mod tests {
         let (snapshot, events) = history.snapshot_and_events();
         assert_eq!(snapshot, state(6));
         assert_eq!(events, [emitted(&[4]).events]);
+        assert_eq!(history.bytes(), snapshot.len() + events[0].len());
     }
 
     #[test]

@@ -140,6 +140,14 @@ impl RecordedState {
         self.kept.is_some()
     }
 
+    /// Returns the encoded size of the state. The entries of maps are not part of it.
+    pub(crate) fn bytes(&self) -> usize {
+        match &self.kind {
+            Kind::Fields(captured) => captured.value_bytes(),
+            Kind::Events(history) => history.bytes(),
+        }
+    }
+
     /// Returns the layout of the state.
     pub(crate) fn layout(&self) -> &'static Layout {
         match &self.kind {

@@ -253,6 +253,7 @@ async fn report(snapshotter: Snapshotter) {
         "casty_store_bytes",
         "casty_store_memory_bytes logs",
         "casty_store_memory_budget_bytes",
+        "casty_entities_memory_bytes",
         "casty_link_sent_bytes_total node-2 bulk",
         "casty_link_sent_bytes_total node-1 control",
     ] {

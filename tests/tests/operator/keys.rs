@@ -46,6 +46,7 @@ ask_timeout = "4s"
 connect_timeout = "6s"
 window = 64
 live_entities_max = 1_000
+entity_memory_budget = "256MiB"
 memory_budget = "64MiB"
 compression = "4KiB"
 self_repair = false
@@ -133,6 +134,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .ask_timeout(seconds(4))
         .window(64)
         .live_entities_max(1_000)
+        .entity_memory_budget(256 << 20)
         .memory_budget(64 << 20)
         .compression(Compression::lz4_above(4_096))
         .self_repair(false)

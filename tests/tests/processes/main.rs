@@ -1,5 +1,5 @@
 //! Tests the harness for real processes: its faults have an effect, everything else keeps working, and nothing is left
-//! over. `chaos` and `bad_networks` test casty with this harness.
+//! over. `chaos` and `bad_networks` test casty with this harness, and `memory_limit` in a process with little memory.
 
 #![cfg(test)]
 #![cfg(target_os = "linux")]
@@ -9,6 +9,7 @@ mod chaos;
 mod cleanup;
 mod faults;
 mod launcher;
+mod memory_limit;
 mod network;
 mod replacing;
 mod versions;

@@ -7,11 +7,13 @@
 //!
 //! [`Region`] queues events. Its [task](task) passes them to [the core](open), which has no I/O, and does what the core returns.
 
+mod budget;
 mod drain;
 mod expiry;
 mod gathering;
 mod host;
 mod live;
+mod memory;
 mod open;
 mod regions;
 mod release;
@@ -33,9 +35,11 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub(crate) use self::budget::EntityBudget;
 pub(crate) use self::drain::Drain;
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
+pub(crate) use self::memory::EntityMemory;
 pub(crate) use self::open::Leaving;
 use self::open::{ENDING_AT_ONCE_MIN, Input, OpenRegion};
 pub(crate) use self::regions::Regions;
@@ -76,6 +80,7 @@ pub(crate) struct RegionParts {
     pub(crate) transport: Arc<dyn FrameTransport>,
     pub(crate) system: ActorSystem,
     pub(crate) live: Arc<LiveEntities>,
+    pub(crate) memory: Arc<EntityMemory>,
     pub(crate) replies: Arc<Replies>,
     pub(crate) crowding: Arc<Crowding>,
     pub(crate) carrier: Arc<Carrier>,

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::expiry::Expiry;
 use super::gathering::Gathering;
 use super::host::{OnNode, Table};
+use super::memory::ROUND_PERIOD;
 use super::open::{Batch, ENDINGS_PERIOD, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Remains, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
@@ -203,6 +204,7 @@ impl Task {
             numbered: self.numbered,
             table: parts.state.clone(),
             live: parts.live.clone(),
+            memory: parts.memory.clone(),
             replies: parts.replies.clone(),
             open_sends: router.open_sends().clone(),
             has_room: Arc::downgrade(&region.notify),
@@ -337,6 +339,7 @@ impl Task {
         let (yields, since) = self.lingering.take().unwrap_or((0, now));
         let mut scans = 0;
         while let Some(open) = &mut self.open {
+            self.parts.memory.follow_growth(now);
             open.end_turn(now, &mut self.ready);
             if !self.ready.scans.is_empty() {
                 scans += self.ready.scans.len();
@@ -429,6 +432,7 @@ impl Task {
             Signal::Watch(condition, is_met) => self.watchers.push((condition, is_met)),
             Signal::Learned => self.input(now, Input::StartSingletons),
             Signal::Passivate if self.open.as_ref().is_some_and(OpenRegion::has_entities) => {
+                self.parts.memory.follow_process(now);
                 self.input(now, Input::Passivate);
                 self.parts.system.env().report_held_threads();
             }
@@ -496,6 +500,9 @@ impl Task {
         }
         if std::mem::take(&mut self.ready.ends_more) {
             self.region.input_after(self.epoch, sleep(ENDINGS_PERIOD).map(|()| Input::EndMore));
+        }
+        if std::mem::take(&mut self.ready.times_round) {
+            self.region.input_after(self.epoch, sleep(ROUND_PERIOD).map(|()| Input::NextRound));
         }
         if let Some(to) = self.ready.hand_over.take() {
             self.hand_over(to);

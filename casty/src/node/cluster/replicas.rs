@@ -14,7 +14,9 @@ use super::splitting::Splitter;
 use crate::base::{BoxError, GroupId, NodeKey, StableMap, line};
 use crate::entity::region::{Carrier, ENDINGS_MAX, Haste, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
-use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies};
+use crate::entity::{
+    Crowding, EntityBudget, EntityMemory, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies,
+};
 use crate::node::NodeConfig;
 use crate::node::core::Core;
 use crate::raft::{self, Birth, Group, Machine, RaftError, Start};
@@ -38,6 +40,7 @@ pub(crate) struct Replicas {
     regions: Arc<Regions>,
     tables: Mutex<StableMap<GroupId, SharedState>>,
     live: Arc<LiveEntities>,
+    memory: Arc<EntityMemory>,
     replies: Arc<Replies>,
     crowding: Arc<Crowding>,
     carrier: Arc<Carrier>,
@@ -55,6 +58,13 @@ impl Replicas {
         regions: Arc<Regions>,
         config: &NodeConfig,
     ) -> Self {
+        let budget = match config.entity_memory_budget {
+            Some(bytes) => EntityBudget::fixed(bytes),
+            // Simulations and test clusters must not depend on the machine.
+            None if config.nonces_from_seed || config.turns.is_some() => EntityBudget::unlimited(),
+            None => EntityBudget::of_process(),
+        };
+
         Self {
             core,
             proposals,
@@ -63,6 +73,7 @@ impl Replicas {
             regions,
             tables: Mutex::default(),
             live: Arc::new(LiveEntities::new(config.live_entities_max)),
+            memory: Arc::new(EntityMemory::new(budget)),
             replies: Arc::default(),
             crowding: Arc::default(),
             carrier: Arc::default(),
@@ -78,6 +89,10 @@ impl Replicas {
 
     pub(crate) fn live(&self) -> &LiveEntities {
         &self.live
+    }
+
+    pub(crate) fn entity_memory(&self) -> &EntityMemory {
+        &self.memory
     }
 
     /// Returns the origins whose recorded answers the replicas keep.
@@ -454,6 +469,7 @@ impl Replicas {
             transport: self.core.links().clone(),
             system: self.core.system().clone(),
             live: self.live.clone(),
+            memory: self.memory.clone(),
             replies: self.replies.clone(),
             crowding: self.crowding.clone(),
             carrier: self.carrier.clone(),

@@ -17,6 +17,9 @@ const ARCHIVE_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..
 /// The smallest memory budget, in bytes.
 const MEMORY_BUDGET_MIN: u64 = 8 << 20;
 
+/// The smallest memory budget of entities, in bytes.
+const ENTITY_BUDGET_MIN: u64 = 1 << 20;
+
 /// The longest `drain_timeout`.
 const DRAIN_TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 
@@ -155,6 +158,15 @@ impl NodeConfig {
         let budget = self.memory_budget.total();
         if budget < MEMORY_BUDGET_MIN {
             bad("memory_budget", format!("{budget} bytes are too few: set {}MiB or more", MEMORY_BUDGET_MIN >> 20));
+        }
+        // A simulation has few entities, so it needs a tiny budget to unload them.
+        if let Some(bytes) =
+            self.entity_memory_budget.filter(|bytes| *bytes < ENTITY_BUDGET_MIN && !self.nonces_from_seed)
+        {
+            bad(
+                "entity_memory_budget",
+                format!("{bytes} bytes are too few: set {}MiB or more", ENTITY_BUDGET_MIN >> 20),
+            );
         }
         if self.window < WINDOW_MIN {
             bad("window", format!("{} is too small: set {WINDOW_MIN} or more", self.window));

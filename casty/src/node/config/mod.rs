@@ -67,6 +67,8 @@ pub struct NodeConfig {
     /// In simulations: a lower limit of the posts that wait in a group.
     pub(super) outbox_posts: Option<usize>,
     pub(super) live_entities_max: usize,
+    /// `None` if it is derived from the memory limit.
+    pub(super) entity_memory_budget: Option<u64>,
     pub(super) memory_budget: MemoryBudget,
     pub(crate) holds_reminders: bool,
     pub(crate) retired_types: Vec<String>,
@@ -140,6 +142,7 @@ impl NodeConfig {
             window: 2048,
             outbox_posts: None,
             live_entities_max: 250_000,
+            entity_memory_budget: None,
             memory_budget: MemoryBudget::default(),
             holds_reminders: false,
             retired_types: Vec::new(),
@@ -412,9 +415,24 @@ impl NodeConfig {
     /// Sets how many entities this node keeps in memory. Above this number, the least recently called idle entities
     /// leave memory, even before their [`passivate_after`](crate::cluster::StartEntities::passivate_after). Entities
     /// with work stay, so the number can be exceeded. The next request loads an entity again from its state. Default:
-    /// 250,000, which take about 550 MB beside their state.
+    /// 250,000, which take about 550 MB beside their state. [`entity_memory_budget`](Self::entity_memory_budget) limits their bytes.
     pub fn live_entities_max(mut self, entities: usize) -> Self {
         self.live_entities_max = entities;
+        self
+    }
+
+    /// Sets how many bytes the entities in this node's memory may take: at least 1 MiB. Above that, the least recently called
+    /// idle entities are unloaded, and requests for other entities may wait briefly until that is done. Busy entities stay, and
+    /// so do singletons and entities whose [`passivate_after`](crate::cluster::StartEntities::passivate_after) is
+    /// `Duration::MAX`. If these alone exceed the budget, the cluster's status says so.
+    ///
+    /// An entity counts as 2 KiB plus twice its encoded state, or three times if it is stored in a database. Its other fields and
+    /// the entries of its maps don't count.
+    ///
+    /// By default, the node unloads entities to keep its whole process within four fifths of the memory limit of the container
+    /// or the machine. Set a budget if other programs share that memory, or on systems other than Linux, which have no default.
+    pub fn entity_memory_budget(mut self, bytes: u64) -> Self {
+        self.entity_memory_budget = Some(bytes);
         self
     }
 
@@ -422,7 +440,7 @@ impl NodeConfig {
     /// least 8 MiB. Default: 128 MiB.
     ///
     /// Half of it caches the file, a quarter holds the latest log entries, and a quarter the rows that have changed. With less memory, the
-    /// node reads and writes its disk more often, and refuses nothing. [Live entities](Self::live_entities_max), state machines and
+    /// node reads and writes its disk more often, and refuses nothing. [Live entities](Self::entity_memory_budget), state machines and
     /// requests take further memory. A node without a `data_dir` has all its data in memory, whatever this says.
     pub fn memory_budget(mut self, bytes: u64) -> Self {
         self.memory_budget = MemoryBudget::of(bytes);
@@ -634,6 +652,7 @@ impl fmt::Debug for NodeConfig {
             .field("ask_timeout", &self.ask_timeout)
             .field("window", &self.window)
             .field("live_entities_max", &self.live_entities_max)
+            .field("entity_memory_budget", &self.entity_memory_budget)
             .field("memory_budget", &self.memory_budget.total())
             .field("compression", &self.compression)
             .field("drain_timeout", &self.drain_timeout)

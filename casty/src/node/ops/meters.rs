@@ -119,6 +119,7 @@ impl Meters {
             self.measure_concerns(&gauges);
             self.measure_damage(&gauges);
             self.monitoring.own.measure_faults();
+            self.monitoring.own.measure_entity_memory();
             self.monitoring.watches.history.record();
             self.monitoring.watches.links.record();
             self.monitoring.sampler.record_period();

@@ -82,7 +82,8 @@ impl<A: Actor> StartEntities<A> {
     /// `Duration::MAX`, entities stay in memory.
     ///
     /// An entity with a timer or with a future [of its own](crate::Ctx::pipe_to_self) is not idle. A node that has [too many
-    /// entities in memory](crate::cluster::NodeConfig::live_entities_max) removes idle entities earlier.
+    /// entities in memory](crate::cluster::NodeConfig::live_entities_max), or is [short of
+    /// memory](crate::cluster::NodeConfig::entity_memory_budget), removes idle entities earlier.
     pub fn passivate_after(mut self, idle: Duration) -> Self {
         self.start.options.passivate_after = Some(idle);
         self

@@ -171,6 +171,11 @@ impl Captured {
         }
     }
 
+    /// Returns the size of the captured values.
+    pub(super) fn value_bytes(&self) -> usize {
+        self.fields.iter().map(|field| field.value.len()).sum()
+    }
+
     /// Returns an error if a captured field would not read back.
     pub(super) fn check(&self) -> Result<(), EncodeError> {
         self.check_with(&[])

@@ -16,6 +16,7 @@ mod large;
 mod limits;
 mod linearizability;
 mod loss;
+mod memory_budget;
 mod needs;
 mod observer;
 mod order;

@@ -7,12 +7,16 @@ use tokio::time::Instant;
 use super::sends::{HeldSends, Sends};
 use super::{Accepted, Started, Starting};
 use crate::actor::scope::Held;
+use crate::base::EntityId;
 use crate::cell::{CellHandle, Delivery, Undelivered, Write};
 use crate::codec::fields::DELETE;
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::settings::EntityTypeSettings;
 use crate::ledger::Guard;
+
+/// The memory of an entity without state: its task, its mailbox and its entries in the region.
+const ENTITY_BYTES: u32 = 2 << 10;
 
 /// A cell, and the work that it has not completed. It stops when this is dropped.
 pub(super) struct Cell {
@@ -39,6 +43,10 @@ pub(super) struct Cell {
     keeps_all: bool,
     /// Whether a handler may have changed a field since the actor was created.
     has_changed: bool,
+    /// Whether a database has the row. The region then keeps a copy of it.
+    is_external: bool,
+    /// The size of the state when the cell was last [weighed](Self::weigh).
+    state_bytes: u32,
 }
 
 impl Cell {
@@ -61,6 +69,8 @@ impl Cell {
             last_used: now,
             keeps_all: starting.run.keeps_all(),
             has_changed: false,
+            is_external: starting.location.is_some(),
+            state_bytes: 0,
         }
     }
 
@@ -93,6 +103,18 @@ impl Cell {
         if self.has_pending_on_stop() {
             self.meters.lost_on_stop();
         }
+    }
+
+    /// Estimates the memory of the entity. Its state is in the actor, and encoded in its last record.
+    pub(super) fn weigh(&mut self, id: &EntityId) -> u32 {
+        self.state_bytes = self.handle.progress().state_bytes();
+        let copies = if self.is_external { 3 } else { 2 };
+        self.state_bytes.saturating_mul(copies).saturating_add(ENTITY_BYTES + id.as_str().len() as u32)
+    }
+
+    /// Returns whether the state has changed its size since the cell was [weighed](Self::weigh).
+    pub(super) fn is_resized(&self) -> bool {
+        self.handle.progress().state_bytes() != self.state_bytes
     }
 
     pub(super) fn last_used(&self) -> Instant {

@@ -1,9 +1,10 @@
 //! One entry for each entity: its phase, its cell, the requests that wait for it, and the check whether it is idle.
 //!
 //! Only the region passes messages to cells, so it knows which cells are idle. It asks such a cell to end. Requests for the entity then
-//! wait until the cell has ended, or has refused to.
+//! wait until the cell has ended, or has refused to. An entity is loaded only when the node has memory for it.
 
-use std::collections::{BTreeSet, btree_set, hash_map};
+use std::collections::{BTreeSet, VecDeque, btree_set, hash_map};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +13,12 @@ use tokio::time::Instant;
 use super::cell::Cell;
 use super::endings::Endings;
 use super::pace::ENDING_AT_ONCE_MIN;
-use super::{Accepted, CellKey, HeldSends, Requests};
+use super::weights::{EntityWeight, RegionWeights, RoundDemand};
+use super::{Accepted, CellKey, HeldSends, Opening, Ready, Requests, Starting};
 use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
+#[cfg(any(test, feature = "sim-core"))]
+use crate::entity::region::memory::MemoryUse;
 use crate::ledger::{Guard, PUT};
 
 /// The most requests that wait for one entity while it is loaded, leaves memory, or starts on the next leader.
@@ -63,6 +67,13 @@ pub(super) struct Cells {
     endings: Endings,
     /// The cells that may leave memory, by the time of their next check.
     checks: BTreeSet<(Instant, CellKey)>,
+    weights: RegionWeights,
+    /// The check after which the next round continues, so that cells which never leave cannot hide the others.
+    last_unloading: Bound<(Instant, CellKey)>,
+    /// The entities whose loads have not started, oldest first. A load that has started out of turn leaves its key here.
+    loads: VecDeque<CellKey>,
+    /// Whether [`Input::NextRound`](super::Input::NextRound) is on its way.
+    has_round_timer: bool,
 }
 
 /// The entities of a region that has closed. Their cells run nothing any more, and each leaves memory when it is dropped.
@@ -83,7 +94,10 @@ pub(super) struct Entity {
     /// Whether a cell that is ending has asked it, so that it starts in spite of a hand-over.
     pub(super) is_awaited: bool,
     waiting: Vec<Accepted>,
+    /// Its load, until that starts.
+    load: Option<Box<Starting>>,
     cell: Option<Cell>,
+    weight: EntityWeight,
     /// The time of its entry in `checks`, if it has one.
     check_at: Option<Instant>,
     /// The cell has refused to end. It is not asked again before this time, even if the node has too many entities.
@@ -92,15 +106,19 @@ pub(super) struct Entity {
 
 impl Cells {
     /// Creates an empty collection. Its cells count towards the live entities of the node.
-    pub(super) fn new(live: Arc<LiveEntities>) -> Self {
+    pub(super) fn new(opening: &Opening) -> Self {
         Self {
-            live,
+            live: opening.live.clone(),
             keys: StableMap::default(),
             entities: StableMap::default(),
             next: 0,
             with_on_stop: 0,
             endings: Endings::default(),
             checks: BTreeSet::new(),
+            weights: RegionWeights::new(opening.memory.clone(), opening.has_room.clone()),
+            last_unloading: Bound::Unbounded,
+            loads: VecDeque::new(),
+            has_round_timer: false,
         }
     }
 
@@ -134,9 +152,15 @@ impl Cells {
         self.next + 1
     }
 
-    /// Adds an entity without a cell.
-    pub(super) fn add(&mut self, entity_type: u32, id: EntityId, phase: Phase) -> CellKey {
+    /// Adds an entity without a cell, and queues its load. Without a load, it is held for the next leader.
+    pub(super) fn add(&mut self, entity_type: u32, id: EntityId, load: Option<Box<Starting>>) -> CellKey {
         self.next += 1;
+        let mut phase = Phase::HeldForNextLeader;
+        if load.is_some() {
+            phase = Phase::Loading;
+            self.loads.push_back(self.next);
+        }
+
         self.keys.insert((entity_type, id.clone()), self.next);
         let entity = Entity {
             entity_type,
@@ -146,7 +170,9 @@ impl Cells {
             is_ending: false,
             is_awaited: false,
             waiting: Vec::new(),
+            load,
             cell: None,
+            weight: EntityWeight::NONE,
             check_at: None,
             stays_until: None,
         };
@@ -154,8 +180,37 @@ impl Cells {
         self.next
     }
 
+    /// Returns the entity whose load is next, if the node has room for it, or if it `must_start` all the same.
+    pub(super) fn next_load(&mut self, must_start: bool) -> Option<CellKey> {
+        while !self.loads.is_empty() && (must_start || self.weights.node().has_room()) {
+            let key = self.loads.pop_front()?;
+            if self.entities.get(&key).is_some_and(|entity| entity.load.is_some()) {
+                return Some(key);
+            }
+        }
+        None
+    }
+
+    /// Lists the load of an entity, unless that has already started.
+    pub(super) fn start_load(&mut self, key: CellKey, ready: &mut Ready) {
+        if let Some(entity) = self.entities.get_mut(&key)
+            && let Some(load) = entity.load.take()
+        {
+            self.weights.reserve(&mut entity.weight, entity.entity_type);
+            ready.loads.push(load);
+        }
+    }
+
+    /// Records that a loaded entity starts on the next leader. Returns the requests that have waited.
+    pub(super) fn hold(&mut self, key: CellKey) -> Vec<Accepted> {
+        let Some(entity) = self.entities.get_mut(&key) else { return Vec::new() };
+        self.weights.release(&mut entity.weight);
+        entity.phase = Phase::HeldForNextLeader;
+        std::mem::take(&mut entity.waiting)
+    }
+
     /// Gives an entity its cell, and returns the requests that have waited. A singleton does not leave memory when it is idle.
-    pub(super) fn start(&mut self, key: CellKey, cell: Cell, is_singleton: bool, now: Instant) -> Vec<Accepted> {
+    pub(super) fn start(&mut self, key: CellKey, mut cell: Cell, is_singleton: bool, now: Instant) -> Vec<Accepted> {
         // The new cell has no check yet, so that it can handle its first request before it may end.
         if self.live.is_full() {
             self.make_room(ENDS_PER_START, now);
@@ -168,10 +223,23 @@ impl Cells {
         self.with_on_stop += usize::from(cell.has_on_stop());
         entity.check_at = if is_singleton { None } else { now.checked_add(cell.settings().passivate_after()) };
         self.checks.extend(entity.check_at.map(|at| (at, key)));
+        self.weights.loaded(&mut entity.weight, entity.entity_type, cell.weigh(&entity.id));
+        if entity.check_at.is_none() {
+            self.weights.stays(&mut entity.weight);
+        }
         entity.cell = Some(cell);
         entity.phase = Phase::Running;
         entity.is_singleton = is_singleton;
         std::mem::take(&mut entity.waiting)
+    }
+
+    /// Counts the new size of an entity whose state has grown or shrunk.
+    pub(super) fn resize(&mut self, key: CellKey) {
+        if let Some(entity) = self.entities.get_mut(&key)
+            && let Some(cell) = &mut entity.cell
+        {
+            self.weights.resize(&mut entity.weight, entity.entity_type, cell.weigh(&entity.id));
+        }
     }
 
     /// Handles a cell that has refused to end, and returns the requests that have waited. A cell that has to finish does so all the same.
@@ -181,6 +249,7 @@ impl Cells {
         };
         let after = entity.cell.as_ref().map_or(Duration::ZERO, |cell| cell.settings().passivate_after());
         (entity.phase, entity.stays_until) = (Phase::Running, Some(now + LOOK_AGAIN_AFTER));
+        self.weights.stays(&mut entity.weight);
         entity.check_at = now.checked_add(after.max(LOOK_AGAIN_AFTER));
         self.checks.extend(entity.check_at.map(|at| (at, key)));
         std::mem::take(&mut entity.waiting)
@@ -189,7 +258,8 @@ impl Cells {
     /// Removes an entity. Returns the requests that have waited, and its cell.
     pub(super) fn remove(&mut self, key: CellKey, now: Instant) -> (Vec<Accepted>, Option<Cell>) {
         let Some(entity) = self.entities.remove(&key) else { return (Vec::new(), None) };
-        let Entity { entity_type, id, is_ending, waiting, cell, check_at, .. } = *entity;
+        let Entity { entity_type, id, is_ending, waiting, cell, check_at, mut weight, .. } = *entity;
+        self.weights.release(&mut weight);
         self.keys.remove(&(entity_type, id));
         check_at.map(|at| self.checks.remove(&(at, key)));
         self.live.sub(usize::from(cell.is_some()));
@@ -264,7 +334,7 @@ impl Cells {
         }
     }
 
-    /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.
+    /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many, or is over its budget.
     pub(super) fn passivate(&mut self, now: Instant) {
         for _ in 0..LOOKS_MAX {
             if self.checks.first().is_none_or(|(at, _)| *at > now) {
@@ -273,6 +343,70 @@ impl Cells {
             self.check_first(now, false);
         }
         self.make_room(self.live.excess(self.entities.len()), now);
+
+        // Rounds leave room beside the busy entities, so they would never find out that those have become idle.
+        self.unload(self.weights.excess(), now);
+        self.last_unloading = Bound::Unbounded;
+    }
+
+    /// Does the region's part in the node's rounds of unloading. Returns whether the node has given up waiting for its entities to leave.
+    #[inline]
+    pub(super) fn take_part_in_round(&mut self, now: Instant) -> bool {
+        match self.weights.next_demand(now) {
+            None => false,
+            Some(RoundDemand::Unload(wanted)) => {
+                let unloaded = self.unload(wanted, now);
+                self.weights.add_credit(unloaded.saturating_sub(wanted));
+                false
+            }
+            Some(demand @ (RoundDemand::DropReservations | RoundDemand::GiveUp)) => {
+                let gives_up = demand == RoundDemand::GiveUp;
+                for entity in self.entities.values_mut() {
+                    if entity.cell.is_none() {
+                        self.weights.drop_reservation(&mut entity.weight, entity.entity_type);
+                    } else if gives_up {
+                        self.weights.stays(&mut entity.weight);
+                    }
+                }
+                gives_up
+            }
+        }
+    }
+
+    /// Has the region woken for the next round, if loads wait or the node is short of memory. No other event may come.
+    #[inline]
+    pub(super) fn time_next_round(&mut self, ready: &mut Ready) {
+        // After the loads that it has listed, the task ends the turn again.
+        if self.has_round_timer || !ready.loads.is_empty() || self.entities.is_empty() {
+            return;
+        }
+        self.has_round_timer = !self.loads.is_empty() || self.weights.node().is_short();
+        ready.times_round = self.has_round_timer;
+    }
+
+    /// Notes that the time for the next round has come.
+    pub(super) fn round_is_due(&mut self) {
+        self.has_round_timer = false;
+    }
+
+    /// Asks the idle cells that were used longest ago to end, until they have `wanted` bytes. Returns how many they have.
+    fn unload(&mut self, wanted: u64, now: Instant) -> u64 {
+        let mut unloaded = 0;
+        for _ in 0..LOOKS_MAX {
+            if unloaded >= wanted {
+                break;
+            }
+            let Some(&(at, key)) = self.checks.range((self.last_unloading, Bound::Unbounded)).next() else {
+                self.last_unloading = Bound::Unbounded;
+                break;
+            };
+            self.last_unloading = Bound::Excluded((at, key));
+            self.checks.remove(&(at, key));
+            if self.check_cell(at, key, now, true) == Some(Phase::AskedToEnd) {
+                unloaded += self.entities.get(&key).map_or(0, |entity| entity.weight.bytes());
+            }
+        }
+        unloaded
     }
 
     /// Returns the time of the next check. Cells that handle a message do not count. Nor do those that have refused to end, and were not
@@ -297,19 +431,28 @@ impl Cells {
         }
     }
 
-    /// Checks the first cell in the queue, and asks it to end if it has been idle for its configured time. If the node has too many
-    /// entities (`hurry`), it is enough that the cell was not used since its check was scheduled. Returns the new phase of a running cell.
     fn check_first(&mut self, now: Instant, hurry: bool) -> Option<Phase> {
         let (at, key) = self.checks.pop_first()?;
+        self.check_cell(at, key, now, hurry)
+    }
+
+    /// Checks a cell that was taken out of the queue, and asks it to end if it has been idle for its configured time. If the node needs
+    /// room (`hurry`), it is enough that the cell was not used since its check was scheduled. Returns the new phase of a running cell.
+    fn check_cell(&mut self, at: Instant, key: CellKey, now: Instant, hurry: bool) -> Option<Phase> {
         let entity = self.entities.get_mut(&key)?;
         entity.check_at = None;
         let cell = entity.cell.as_ref().filter(|_| entity.phase == Phase::Running)?;
         let after = cell.settings().passivate_after();
-        let due = cell.last_used().checked_add(after)?;
+        let Some(due) = cell.last_used().checked_add(after) else {
+            // The program has turned passivation off since the cell started.
+            self.weights.stays(&mut entity.weight);
+            return None;
+        };
         if due > now && !(hurry && due <= at) {
             entity.check_at = Some(due);
         } else if entity.stays_until.is_none_or(|until| until <= now) && cell.passivate_if_idle(due > now) {
             entity.phase = Phase::AskedToEnd;
+            self.weights.asked_to_end(&mut entity.weight);
         } else {
             entity.check_at = now.checked_add(after.max(LOOK_AGAIN_AFTER));
         }
@@ -335,12 +478,30 @@ impl Cells {
             }
         }
         self.live.sub(stopped);
+        self.weights.release_all();
         let remains = Remains {
             keys: std::mem::take(&mut self.keys).into_iter(),
             entities: std::mem::take(&mut self.entities).into_iter(),
             checks: std::mem::take(&mut self.checks).into_iter(),
         };
         (sends, are_many.then_some(remains))
+    }
+
+    /// Panics unless the region has counted the weight of each entity, and has queued each load that waits.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn check_memory(&self) {
+        self.weights.check(&mut self.entities.values().map(|entity| entity.weight));
+        for (key, entity) in self.iter() {
+            let id = &entity.id;
+            assert_eq!(
+                entity.cell.is_none(),
+                entity.weight.usage() == MemoryUse::Reserved,
+                "{id} is {:?}",
+                entity.weight
+            );
+            // The keys rise, so the queue is sorted.
+            assert!(entity.load.is_none() || self.loads.binary_search(&key).is_ok(), "{id} is never loaded");
+        }
     }
 }
 
@@ -400,12 +561,6 @@ impl Entity {
     /// Returns whether the cell runs, and has an `on_stop`.
     fn can_finish(&self) -> bool {
         matches!(self.phase, Phase::Running | Phase::AskedToEnd) && self.cell.as_ref().is_some_and(Cell::has_on_stop)
-    }
-
-    /// Records that a loaded entity starts on the next leader. Returns the requests that have waited.
-    pub(super) fn hold(&mut self) -> Vec<Accepted> {
-        self.phase = Phase::HeldForNextLeader;
-        std::mem::take(&mut self.waiting)
     }
 
     /// Records that a held entity is loaded here after all.

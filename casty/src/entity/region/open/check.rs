@@ -39,6 +39,7 @@ pub(super) fn check(sessions: &Sessions, cells: &Cells, scans: &Scans, completio
         assert!(phase != Phase::Running || entity.waiting().is_empty(), "requests wait for {id}, which runs");
         assert!(!entity.is_over(), "{id} has ended and stays");
     }
+    cells.check_memory();
     assert!(work.values().all(|(delivered, _)| *delivered == 0), "a request is in a cell that is gone");
     sessions.requests().filter(|(.., is_given_up)| *is_given_up).count()
 }

@@ -26,13 +26,14 @@ mod starts;
 #[cfg(test)]
 mod tests;
 mod types;
+mod weights;
 
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
 pub(super) use self::cells::Remains;
-use self::cells::{Cells, Entity, Phase};
+use self::cells::{Cells, Phase};
 use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
@@ -63,6 +64,9 @@ use crate::entity::types::TypeStatus;
 use crate::ledger::{Number, Refusal, Rule};
 use crate::raft::LeaderId;
 
+/// How many loads start before the region looks at the memory again. Most end at once, and then their real sizes count.
+const LOADS_IN_A_ROW: usize = 16;
+
 /// A region in one epoch. All of its state ends with it.
 pub(super) struct OpenRegion {
     starts: Starts,
@@ -83,7 +87,7 @@ pub(super) struct OpenRegion {
 
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
-        let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
+        let (sessions, cells) = (Sessions::new(&opening), Cells::new(&opening));
         let log = Log::after(Number { term: opening.leader.term, count: opening.numbered });
         let (external, scans, reads, notes, held, is_sharing, early) = Default::default();
         let starts =
@@ -210,6 +214,7 @@ impl OpenRegion {
             Input::Pause(leaving) => self.pause(now, leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
+            Input::NextRound => self.cells.round_is_due(),
             Input::EndUnusedSessions => self.sessions.order_sweep(),
             Input::ExpireNotes => self.notes.expire(now),
             Input::WakeFeeds => self.notes.all_changed(&mut ready.answers),
@@ -242,7 +247,28 @@ impl OpenRegion {
                 None => {}
             }
         }
+        self.start_loads(now, ready);
         self.cells.endings().end_turn(ready);
+    }
+
+    /// Unloads entities if the node needs memory, and lists the loads for which it has room.
+    fn start_loads(&mut self, now: Instant, ready: &mut Ready) {
+        // A running handler may wait for any of the loads. Results that wait for a slow disk don't, and leave memory when it catches up.
+        let must_start = self.cells.take_part_in_round(now) && !self.has_unsafe_results();
+
+        while (must_start || ready.loads.len() < LOADS_IN_A_ROW)
+            && let Some(key) = self.cells.next_load(must_start)
+        {
+            let waiting = self.cells.get(key).map_or(&[][..], |entity| entity.waiting());
+            if waiting.is_empty() || !waiting.iter().all(|accepted| self.sessions.place(accepted.id(), Place::Queue)) {
+                self.cells.start_load(key, ready);
+            } else {
+                // All callers have given up. Under overload, such loads would keep the later ones waiting until they give up too.
+                let (waiting, _) = self.cells.remove(key, now);
+                self.refuse(waiting, &NoCell::Refused(Refusal::GivenUp), ready);
+            }
+        }
+        self.cells.time_next_round(ready);
     }
 
     /// Returns whether results wait for [`begin`](Self::begin), and others may join them, because several have shared the last batch or
@@ -305,6 +331,10 @@ impl OpenRegion {
             Ok(key) => key,
             Err(why) => return self.refuse([accepted], &why, ready),
         };
+        if is_ask {
+            // The caller stays in memory until it has the answer, so waiting for memory could be waiting for the caller.
+            self.cells.start_load(key, ready);
+        }
         if is_urgent && self.starts.leaving == Some(Leaving::HandOver) {
             self.start_for_ending_caller(now, key, &accepted, ready);
         }
@@ -489,13 +519,18 @@ impl OpenRegion {
         }
     }
 
-    /// Adds an entity, and begins to load it unless it starts on the next leader.
+    /// Adds an entity, and queues its load unless it starts on the next leader.
     fn activate(&mut self, now: Instant, wanted: Wanted<'_>, ready: &mut Ready) -> Result<CellKey, NoCell> {
         let (entity_type, id) = (wanted.entity_type, wanted.id.clone());
         let load = self.starts.plan(now, wanted, ready)?;
-        let phase = if load.is_some() { Phase::Loading } else { Phase::HeldForNextLeader };
-        ready.loads.extend(load);
-        Ok(self.cells.add(entity_type, id, phase))
+        let is_singleton = load.as_ref().is_some_and(|load| load.is_singleton);
+
+        let key = self.cells.add(entity_type, id, load);
+        if is_singleton {
+            // It has to run whether there is room or not.
+            self.cells.start_load(key, ready);
+        }
+        Ok(key)
     }
 
     fn loaded(&mut self, now: Instant, starting: &Starting, loaded: Loaded, ready: &mut Ready) {
@@ -527,7 +562,7 @@ impl OpenRegion {
             }
             Ok(None) => {
                 // Some of the requests may not wait for the next leader.
-                let waiting = self.cells.get(key).map(Entity::hold).unwrap_or_default();
+                let waiting = self.cells.hold(key);
                 self.run_all(now, waiting, ready);
             }
             Err(why) => {
@@ -642,6 +677,7 @@ impl OpenRegion {
     fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
         let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
         let request = handled.cause.request();
+        let is_resized = handled.write.is_some() && cell.is_resized();
         let results = Results {
             key,
             cell,
@@ -675,6 +711,9 @@ impl OpenRegion {
                     self.sessions.finish(id, outcome, &mut ready.answers);
                 }
             }
+        }
+        if is_resized {
+            self.cells.resize(key);
         }
     }
 

@@ -1,5 +1,6 @@
 //! Tests the core with lists of inputs. The invariants are checked after each of them.
 
+mod memory;
 mod played;
 
 use std::sync::{Arc, Weak};
@@ -12,7 +13,7 @@ use crate::base::{Buckets, GroupId, RequestId, SessionId, bucket_of};
 use crate::cell::{Cause, CellHandle, Reply, Write};
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
 use crate::entity::table::{GroupState, Row, SharedState};
-use crate::entity::{Acknowledge, EntityTypes, LiveEntities};
+use crate::entity::{Acknowledge, EntityBudget, EntityMemory, EntityTypes, LiveEntities};
 use crate::ledger::{Operation, Space};
 use crate::storage::MemoryState;
 
@@ -41,6 +42,10 @@ impl Test {
     }
 
     fn owning(kind: Kind, buckets: Buckets) -> Self {
+        Self::with(kind, buckets, Arc::new(EntityMemory::new(EntityBudget::unlimited())))
+    }
+
+    fn with(kind: Kind, buckets: Buckets, memory: Arc<EntityMemory>) -> Self {
         let opening = Opening {
             node: "node-1".into(),
             group: GROUP,
@@ -51,6 +56,7 @@ impl Test {
             numbered: 0,
             table: SharedState::new(GroupState::new(Box::new(MemoryState::default()))),
             live: Arc::new(LiveEntities::new(100)),
+            memory,
             replies: Arc::default(),
             open_sends: Arc::default(),
             has_room: Weak::new(),
@@ -98,7 +104,11 @@ impl Test {
     }
 
     fn request_of(&mut self, callers: crate::base::Callers) -> Vec<String> {
-        let (sequence, entity, access, body) = (self.next, "alice".into(), Access::Write, Vec::new().into());
+        self.request_to("alice".into(), callers)
+    }
+
+    fn request_to(&mut self, entity: EntityId, callers: crate::base::Callers) -> Vec<String> {
+        let (sequence, access, body) = (self.next, Access::Write, Vec::new().into());
         self.next += 1;
         self.frame(
             1,

@@ -16,7 +16,7 @@ use crate::entity::orders::{Advice, CallReport, SurvivedTry};
 use crate::entity::programs::Lack;
 use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
-use crate::entity::region::{LiveEntities, Replies};
+use crate::entity::region::{EntityMemory, LiveEntities, Replies};
 use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::{Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
@@ -51,9 +51,10 @@ pub(crate) struct Opening {
     /// The core reads only the recorded replies of the table.
     pub(crate) table: SharedState,
     pub(crate) live: Arc<LiveEntities>,
+    pub(crate) memory: Arc<EntityMemory>,
     pub(crate) replies: Arc<Replies>,
     pub(crate) open_sends: Arc<OpenSends>,
-    /// Notified when a request that waits behind large replies may run.
+    /// Notified when a request that waits behind large replies may run, and when the node needs memory.
     pub(crate) has_room: Weak<Notify>,
 }
 
@@ -151,6 +152,8 @@ pub(crate) enum Input {
     Hold(bool),
     /// Ask idle entities to leave memory.
     Passivate,
+    /// The next round of unloading may begin.
+    NextRound,
     ExpireNotes,
     /// All feeds have to read again.
     WakeFeeds,
@@ -191,6 +194,8 @@ pub(crate) struct Ready {
     pub(crate) endings_progressed: bool,
     /// Set when entities wait for the next period to end. It returns as [`Input::EndMore`].
     pub(crate) ends_more: bool,
+    /// Set when the node is short of memory. It returns as [`Input::NextRound`].
+    pub(crate) times_round: bool,
     /// Drop these little by little. Only a region that closes sets it.
     pub(crate) remains: Option<super::Remains>,
     /// An entity is ahead of what can be committed, so the region has to close and reopen.

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::protocol::sections::{DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
+use super::protocol::sections::{BusyEntities, DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
 use super::protocol::vitals::{Concerns, Faults, LeaderView, Notices, SlowLink, Troubles, Vitals};
 use super::setup::Setup;
 use super::view::{Disk, HandlerReport, Histogram, NodeDetails, TypeReport};
 use super::watch::Watches;
-use super::watch::meters::{FaultFigures, set_faults};
+use super::watch::meters::{FaultFigures, set_entity_memory, set_faults};
 use crate::base::{CollectTree, GroupId, NodeKey, SharedSort, Tally, label};
 use crate::codec::tag;
 use crate::entity::EntityTypes;
@@ -315,7 +315,24 @@ impl OwnFigures {
     pub(super) fn sections(&self) -> Sections {
         let splits = self.reconciler.waiting_splits().into_iter().map(|(group, voters)| WaitingSplit { group, voters });
         let has_busy_writer = self.core.stores().vitals().is_some_and(|disk| disk.is_busy);
-        Sections { damage: self.damage(), network: self.network(), splits: splits.collect(), has_busy_writer }
+        Sections {
+            damage: self.damage(),
+            network: self.network(),
+            splits: splits.collect(),
+            has_busy_writer,
+            over_budget: self.over_budget(),
+        }
+    }
+
+    fn over_budget(&self) -> Option<BusyEntities> {
+        let memory = self.replicas.entity_memory();
+        let busy = BusyEntities { bytes: memory.busy(), budget: memory.budget() };
+        (busy.bytes > busy.budget).then_some(busy)
+    }
+
+    /// Updates the metrics of the entities' memory.
+    pub(crate) fn measure_entity_memory(&self) {
+        set_entity_memory(self.core.system().name(), self.replicas.entity_memory());
     }
 
     pub(crate) fn damage(&self) -> Vec<DamagedNode> {

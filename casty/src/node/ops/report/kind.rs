@@ -171,4 +171,6 @@ pub enum FindingKind {
     WorkOverLimit,
     /// The writer of a node's store hardly keeps up with the changed state.
     StoreBusy,
+    /// The entities that a node cannot unload exceed its memory budget.
+    EntitiesOverBudget,
 }

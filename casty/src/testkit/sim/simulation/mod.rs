@@ -86,6 +86,11 @@ fn live_entities_max(sim: &Sim, seed: u64) -> usize {
     }
 }
 
+/// Returns the bytes that a node's entities may take. In some runs with faults, about four entities fit, so that loads wait.
+fn entity_memory_budget(sim: &Sim, seed: u64) -> u64 {
+    if !sim.faults.kinds.is_empty() && seed % 6 == 5 { 10 << 10 } else { u64::MAX }
+}
+
 /// The state of one run.
 pub(super) struct Simulation {
     pub(super) clock: Arc<SimClock>,
@@ -135,6 +140,7 @@ impl Simulation {
         let config =
             config.consensus(raft, sim.groups_per_node).ask_timeout(sim.ask_timeout).leave_patience(sim.leave_patience);
         let config = config.live_entities_max(live_entities_max(sim, seed));
+        let config = config.entity_memory_budget(entity_memory_budget(sim, seed));
         // The first release takes no part in backups.
         let upgrades = scenario.upgrades && !sim.restores;
         let early_stop = EarlyStop::draw(sim, seed).filter(|_stop| !upgrades);

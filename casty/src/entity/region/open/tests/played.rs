@@ -145,6 +145,7 @@ impl Surroundings for Node {
 
     fn start(&self, starting: &Starting, row: Row, _: Requests) -> Result<Started, BoxError> {
         let handle = Arc::new(Played { calls: Mutex::default(), progress: Progress::new(row.version) });
+        handle.progress.set_state_bytes(row.state.map_or(0, |state| state.len()));
         self.2.lock().insert(starting.key, handle.clone());
         let acknowledge = if self.0 == Kind::Early { Acknowledge::Leader } else { Acknowledge::Quorum };
         Ok(Started {

@@ -22,6 +22,7 @@ impl Survey<'_> {
         findings.extend(self.unstarted_singletons());
         findings.extend(self.https_certificates());
         findings.extend(self.http_limits());
+        findings.extend(self.entities_over_budget());
         findings.extend(self.failed_backup());
         findings
     }
@@ -125,6 +126,24 @@ impl Survey<'_> {
                     text,
                     line(&limit.remedy).to_string(),
                 ));
+            }
+        }
+        findings
+    }
+
+    fn entities_over_budget(&self) -> Vec<Finding> {
+        let remedy = "Entities stay in memory while a handler or a timer runs, or if `passivate_after` is `Duration::MAX`. Use \
+                      reminders instead of long timers, add memory or nodes, or raise `entity_memory_budget` if it is set.";
+        let mut findings = Vec::new();
+        for (node, vitals) in &self.vitals {
+            if let Some(busy) = vitals.sections.over_budget {
+                let text = format!(
+                    "{} has {} MiB of entities that it cannot unload, and a budget of {} MiB.",
+                    self.names([*node], "and"),
+                    busy.bytes.div_ceil(1 << 20),
+                    busy.budget >> 20
+                );
+                findings.push(Finding::new(FindingKind::EntitiesOverBudget, Degraded, text, remedy));
             }
         }
         findings

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::sections::{DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
+use super::sections::{BusyEntities, DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
 use super::vitals::{Concerns, LeaderView, NodeCalls, Notices, ProgramState, SlowLink, Troubles, Vitals};
 use super::{Answer, Past, Query, Question, Ranks};
 use crate::base::{GroupId, NodeKey};
@@ -109,6 +109,8 @@ pub(crate) fn samples() -> Vec<Query> {
     let splits = vec![WaitingSplit { group: GroupId(3), voters: vec![NodeKey(300)] }];
     let more_sections = Sections { network, splits, ..Sections::default() }.to_tagged();
     let busy_writer = Sections { has_busy_writer: true, ..Sections::default() }.to_tagged();
+    let over_budget = Some(BusyEntities { bytes: 300, budget: 299 });
+    let memory_section = Sections { over_budget, ..Sections::default() }.to_tagged();
 
     let answers = [
         Answer::Vitals(Box::new(vitals)),
@@ -122,6 +124,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), sections),
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), more_sections),
         Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), busy_writer),
+        Answer::Sections(Box::default(), Box::default(), Troubles::default(), Notices::default(), memory_section),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

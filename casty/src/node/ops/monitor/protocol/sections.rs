@@ -14,6 +14,7 @@ const DAMAGE: u16 = 1;
 const NETWORK: u16 = 2;
 const SPLITS: u16 = 3;
 const BUSY_WRITER: u16 = 5;
+const ENTITY_MEMORY: u16 = 6;
 
 /// The sections in a frame, each with its tag. Empty ones are left out.
 pub(crate) type TaggedSections = Vec<(u16, Bytes)>;
@@ -28,6 +29,7 @@ pub(crate) struct Sections {
     pub(crate) splits: Vec<WaitingSplit>,
     /// Whether the writer of its store is busy most of the time. This section has no content.
     pub(crate) has_busy_writer: bool,
+    pub(crate) over_budget: Option<BusyEntities>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +75,13 @@ pub(crate) struct WaitingSplit {
     pub(crate) voters: Vec<NodeKey>,
 }
 
+/// Entities that cannot be unloaded, and that alone exceed the memory budget of their node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BusyEntities {
+    pub(crate) bytes: u64,
+    pub(crate) budget: u64,
+}
+
 impl Sections {
     pub(crate) fn to_tagged(&self) -> TaggedSections {
         let mut tagged = Vec::new();
@@ -88,6 +97,9 @@ impl Sections {
         if self.has_busy_writer {
             tagged.push((BUSY_WRITER, Bytes::new()));
         }
+        if let Some(busy) = &self.over_budget {
+            tagged.push((ENTITY_MEMORY, encode(busy).unwrap_or_default().into()));
+        }
         tagged
     }
 
@@ -99,6 +111,7 @@ impl Sections {
             network: section(NETWORK).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
             splits: section(SPLITS).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
             has_busy_writer: section(BUSY_WRITER).is_some(),
+            over_budget: section(ENTITY_MEMORY).and_then(|bytes| decode(bytes).ok()),
         }
     }
 }
@@ -114,6 +127,7 @@ mod tests {
             network: NetworkView { slow_lookup_ms: Some(5_000), ..NetworkView::default() },
             splits: vec![WaitingSplit { group: GroupId(1), voters: vec![NodeKey(7)] }],
             has_busy_writer: true,
+            over_budget: Some(BusyEntities { bytes: 2, budget: 1 }),
         };
         let mut tagged = sections.to_tagged();
         tagged.insert(0, (999, Bytes::from_static(b"later")));

@@ -1,9 +1,9 @@
-//! The metrics of the calls that a node and its clients make, and of its faults.
+//! The metrics of the calls that a node and its clients make, of its faults, and of the memory of its entities.
 
 use std::borrow::Cow;
 
 use crate::base::meters::{Counter, Gauge, describe_counter, describe_gauge};
-use crate::entity::{CallCount, FailureKind};
+use crate::entity::{CallCount, EntityMemory, FailureKind};
 use crate::net::CertificateState;
 
 const CALLS: &str = "casty_calls_total";
@@ -13,6 +13,8 @@ const SINGLETONS: &str = "casty_singletons_not_started";
 const BACKUP_FAILED: &str = "casty_backup_failed";
 const HTTPS_RENEWAL: &str = "casty_https_certificate_needs_renewal";
 const HTTPS_EXPIRY: &str = "casty_https_certificate_expiry_timestamp_seconds";
+const ENTITY_BYTES: &str = "casty_entities_memory_bytes";
+const ENTITY_BUDGET: &str = "casty_entities_memory_budget_bytes";
 
 /// Adds the calls of one message in one period.
 pub(super) fn count_calls(system: &str, (entity_type, message): &(String, &'static str), count: &CallCount) {
@@ -54,6 +56,16 @@ pub(crate) fn set_faults(system: &str, figures: &FaultFigures) {
     set(HTTPS_RENEWAL, is_due.into(), "Whether a certificate of HTTPS expires soon, or has expired: 1 or 0.");
     if let Some(certificate) = &figures.https {
         set(HTTPS_EXPIRY, certificate.expires as f64, "When the certificate of HTTPS expires.");
+    }
+}
+
+pub(crate) fn set_entity_memory(system: &str, memory: &EntityMemory) {
+    let labels = [("system", Cow::from(system.to_owned()))];
+    describe_gauge(ENTITY_BYTES, "The estimated memory of the loaded entities.");
+    Gauge::new(ENTITY_BYTES, &labels).set(memory.loaded() as f64);
+    describe_gauge(ENTITY_BUDGET, "The memory above which idle entities are unloaded.");
+    if memory.budget() < u64::MAX {
+        Gauge::new(ENTITY_BUDGET, &labels).set(memory.budget() as f64);
     }
 }
 

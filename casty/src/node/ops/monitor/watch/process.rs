@@ -2,8 +2,9 @@
 //! figures.
 
 use std::fs::read_to_string;
-use std::path::Path;
 use std::time::Duration;
+
+use crate::base::{MemoryLimit, resident_bytes};
 
 /// The unit of the times in `/proc`. It is part of the kernel's interface, whatever its own tick is.
 const TICK: Duration = Duration::from_millis(10);
@@ -13,18 +14,16 @@ pub(crate) struct Usage {
     /// The time of all threads since the start.
     pub(crate) processor: Option<Duration>,
     pub(crate) memory_bytes: Option<u64>,
-    /// The memory of the machine, or the limit of the container if that is lower.
+    /// The memory of the machine, or the limit of the container or the process if that is lower.
     pub(crate) memory_max_bytes: Option<u64>,
 }
 
 impl Usage {
     pub(crate) fn read() -> Self {
-        let text = |path: &str| read_to_string(path).unwrap_or_default();
-        let machine = kibibytes(&text("/proc/meminfo"), "MemTotal:");
         Self {
-            processor: processor_time(&text("/proc/self/stat")),
-            memory_bytes: kibibytes(&text("/proc/self/status"), "VmRSS:"),
-            memory_max_bytes: machine.into_iter().chain(limit_of_group(&text("/proc/self/cgroup"))).min(),
+            processor: processor_time(&read_to_string("/proc/self/stat").unwrap_or_default()),
+            memory_bytes: resident_bytes(),
+            memory_max_bytes: MemoryLimit::read().map(|limit| limit.bytes),
         }
     }
 }
@@ -36,18 +35,6 @@ fn processor_time(stat: &str) -> Option<Duration> {
     Some(Duration::from_millis(ticks * TICK.as_millis() as u64))
 }
 
-fn kibibytes(text: &str, key: &str) -> Option<u64> {
-    let value = text.lines().find_map(|line| line.strip_prefix(key))?;
-    value.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1_024)
-}
-
-/// Returns the lowest limit of the control group and of those above it.
-fn limit_of_group(groups: &str) -> Option<u64> {
-    let group = Path::new(groups.lines().find_map(|line| line.strip_prefix("0::/"))?);
-    let limit = |group: &Path| read_to_string(Path::new("/sys/fs/cgroup").join(group).join("memory.max")).ok();
-    group.ancestors().filter_map(|group| limit(group)?.trim().parse().ok()).min()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -56,6 +43,5 @@ mod tests {
     fn the_time_is_read_behind_any_name_of_the_program() {
         let stat = "7 (a) b (c) S 1 7 7 0 -1 4194560 900 0 0 0 150 25 3 4 20 0 9 0";
         assert_eq!(processor_time(stat), Some(Duration::from_millis(1_750)));
-        assert_eq!(kibibytes("VmHWM:\t 9 kB\nVmRSS:\t    3 kB\n", "VmRSS:"), Some(3_072));
     }
 }

@@ -1,0 +1,174 @@
+//! A region's part of the [memory of its node](EntityMemory): the bytes of its entities, and what it owes to the rounds.
+
+use std::sync::{Arc, Weak};
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::base::StableMap;
+use crate::entity::region::memory::{EntityMemory, MemoryUse, UnloadingRound};
+
+/// The bytes that a load reserves until the region has loaded an entity of its type. That fits a state of 2 MiB.
+const FIRST_RESERVATION_BYTES: usize = 4 << 20;
+
+/// With each load of a smaller entity, the reservation for its type shrinks by this part.
+const SHRINKING_SHARE: usize = 8;
+
+/// The bytes of one entity, as its region has counted them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct EntityWeight {
+    bytes: u32,
+    usage: MemoryUse,
+}
+
+impl EntityWeight {
+    /// The weight of an entity whose load has not started.
+    pub(super) const NONE: Self = Self { bytes: 0, usage: MemoryUse::Reserved };
+
+    pub(super) fn bytes(self) -> u64 {
+        self.bytes.into()
+    }
+
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn usage(self) -> MemoryUse {
+        self.usage
+    }
+}
+
+/// What a new round demands of a region.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RoundDemand {
+    Unload(u64),
+    /// The rounds have stalled, so the loads that are under way no longer count.
+    DropReservations,
+    /// The same, and all loaded entities count as busy.
+    GiveUp,
+}
+
+pub(super) struct RegionWeights {
+    node: Arc<EntityMemory>,
+    /// By [`MemoryUse`].
+    bytes: [u64; 4],
+    /// The bytes that the next load of each entity type reserves.
+    reservations: StableMap<u32, usize>,
+    round: UnloadingRound,
+    /// What the region has unloaded beyond its share. Otherwise a region with few entities would lose one in each round.
+    credit: u64,
+}
+
+impl RegionWeights {
+    /// Creates the part of a region whose task is woken through `region`.
+    pub(super) fn new(node: Arc<EntityMemory>, region: Weak<Notify>) -> Self {
+        let round = node.join(region);
+        Self { node, bytes: [0; 4], reservations: StableMap::default(), round, credit: 0 }
+    }
+
+    pub(super) fn node(&self) -> &EntityMemory {
+        &self.node
+    }
+
+    fn set(&mut self, weight: &mut EntityWeight, new: EntityWeight) {
+        self.bytes[weight.usage as usize] -= weight.bytes();
+        self.node.sub(weight.usage, weight.bytes());
+        *weight = new;
+        self.bytes[new.usage as usize] += new.bytes();
+        self.node.add(new.usage, new.bytes());
+    }
+
+    /// Reserves memory for an entity whose row is about to be read. Thousands of reads may be under way before the first one ends.
+    pub(super) fn reserve(&mut self, weight: &mut EntityWeight, entity_type: u32) {
+        let bytes = self.reservations.get(&entity_type).copied().unwrap_or(FIRST_RESERVATION_BYTES);
+        self.set(weight, EntityWeight { bytes: bytes as u32, usage: MemoryUse::Reserved });
+    }
+
+    /// Replaces the reservation of an entity by the size of its new cell.
+    pub(super) fn loaded(&mut self, weight: &mut EntityWeight, entity_type: u32, bytes: u32) {
+        self.release(weight);
+        weight.usage = MemoryUse::Unloadable;
+        if let Some(reservation) = self.reservations.get_mut(&entity_type) {
+            *reservation -= *reservation / SHRINKING_SHARE;
+        }
+        self.resize(weight, entity_type, bytes);
+    }
+
+    /// Counts the new size of a cell, and expects other entities of its type to be as large.
+    pub(super) fn resize(&mut self, weight: &mut EntityWeight, entity_type: u32, bytes: u32) {
+        self.node.note_added(bytes.saturating_sub(weight.bytes).into());
+        self.set(weight, EntityWeight { bytes, usage: weight.usage });
+
+        let reservation = self.reservations.entry(entity_type).or_default();
+        *reservation = (*reservation).max(bytes as usize);
+    }
+
+    /// Notes that an entity was asked to end. A busy one will probably refuse, so it stays busy until it is gone.
+    pub(super) fn asked_to_end(&mut self, weight: &mut EntityWeight) {
+        if weight.usage == MemoryUse::Unloadable {
+            self.set(weight, EntityWeight { bytes: weight.bytes, usage: MemoryUse::Leaving });
+        }
+    }
+
+    /// Notes that no load may wait for an entity to leave.
+    pub(super) fn stays(&mut self, weight: &mut EntityWeight) {
+        self.set(weight, EntityWeight { bytes: weight.bytes, usage: MemoryUse::Busy });
+    }
+
+    /// Drops the reservation of a load that takes long. A store that hangs must not delay the entities of other types.
+    pub(super) fn drop_reservation(&mut self, weight: &mut EntityWeight, entity_type: u32) {
+        if weight.bytes > 0 {
+            self.reservations.insert(entity_type, 0);
+            self.release(weight);
+        }
+    }
+
+    pub(super) fn release(&mut self, weight: &mut EntityWeight) {
+        self.set(weight, EntityWeight::NONE);
+        self.node.note_freed();
+    }
+
+    /// Releases the weights of all entities, because the region closes.
+    pub(super) fn release_all(&mut self) {
+        for usage in [MemoryUse::Reserved, MemoryUse::Unloadable, MemoryUse::Leaving, MemoryUse::Busy] {
+            self.node.sub(usage, std::mem::take(&mut self.bytes[usage as usize]));
+        }
+        self.node.note_freed();
+    }
+
+    /// Returns how many bytes the region has to unload so that the node keeps its budget, even if busy entities fill it.
+    pub(super) fn excess(&self) -> u64 {
+        self.node.excess(self.bytes[MemoryUse::Unloadable as usize] + self.bytes[MemoryUse::Busy as usize])
+    }
+
+    /// Calls a round if the node needs one. Returns the demand of a round that the region has not seen yet.
+    #[inline]
+    pub(super) fn next_demand(&mut self, now: Instant) -> Option<RoundDemand> {
+        if self.node.is_short() {
+            self.node.call_round(now);
+        }
+        let round = self.node.round_after(self.round.number)?;
+        let before = std::mem::replace(&mut self.round, round);
+        if round.stalls != before.stalls {
+            return Some(if round.was_full { RoundDemand::GiveUp } else { RoundDemand::DropReservations });
+        }
+
+        let share = round.share_of(self.bytes[MemoryUse::Unloadable as usize]);
+        let paid = share.min(self.credit);
+        self.credit -= paid;
+        Some(RoundDemand::Unload(share - paid))
+    }
+
+    /// Notes that the region has unloaded this much more than a round has demanded.
+    pub(super) fn add_credit(&mut self, bytes: u64) {
+        // With more, the rounds could stall although the region has idle entities.
+        self.credit = (self.credit + bytes).min(self.node.overdraft());
+    }
+
+    /// Panics unless these are the weights that the region has counted.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn check(&self, weights: &mut dyn Iterator<Item = EntityWeight>) {
+        let mut bytes = [0; 4];
+        for weight in weights {
+            bytes[weight.usage as usize] += weight.bytes();
+        }
+        assert_eq!(bytes, self.bytes, "the region has lost count of its memory");
+    }
+}
