@@ -6,7 +6,7 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::bucket::bucket_of_key;
 use super::ordered::{OrderedRows, from, is_ordered};
@@ -71,6 +71,17 @@ impl MemoryState {
     /// Returns an empty table.
     pub fn new() -> Self {
         Self { table: Arc::new(RwLock::new(Table::new())) }
+    }
+
+    /// Locks the table to read its ordered rows. After a split, this also removes some of the other half's, in case nobody writes.
+    fn read_ordered(&self) -> RwLockReadGuard<'_, Table> {
+        let table = self.table.read();
+        if !table.ordered.is_unclean() {
+            return table;
+        }
+        drop(table);
+        self.table.write().ordered.clean_a_part();
+        self.table.read()
     }
 }
 
@@ -203,7 +214,7 @@ impl StateStore for MemoryState {
 
     fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
         if scan.is_ordered() {
-            self.table.read().ordered.scan(scan);
+            self.read_ordered().ordered.scan(scan);
             return Ok(());
         }
         // The first scan sorts the parts one at a time, so that writes pass between them.
@@ -218,7 +229,7 @@ impl StateStore for MemoryState {
     }
 
     fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
-        self.table.read().ordered.range(scan);
+        self.read_ordered().ordered.range(scan);
         Ok(())
     }
 
@@ -327,6 +338,8 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
+    use crate::base::{Direction, Span};
+    use crate::storage::ORDERED;
 
     thread_local! {
         static OFFERED: Cell<usize> = const { Cell::new(0) };
@@ -347,6 +360,23 @@ mod tests {
             next = rest;
         }
         all
+    }
+
+    #[test]
+    fn a_half_that_is_only_read_stops_walking_over_the_rows_of_the_other() {
+        let rows = MemoryState::new();
+        for number in 0..5_000_u16 {
+            let key = [&ORDERED[..], &number.to_be_bytes(), &[number as u8 % BUCKETS]].concat();
+            rows.write(&[Change::Put(&key, b"x")]).unwrap();
+        }
+        let upper = rows.split_off(120).unwrap();
+        let first_page = || {
+            let mut scan = RangeScan::new(Span::prefixed(ORDERED.to_vec()), Direction::Down, 20, usize::MAX);
+            upper.range(&mut scan).unwrap();
+            scan.finish().rows.len()
+        };
+        assert!(first_page() < 20);
+        assert_eq!((0..5).map(|_| first_page()).last(), Some(20));
     }
 
     #[test]

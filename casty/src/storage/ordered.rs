@@ -32,7 +32,7 @@ pub(super) struct OrderedRows {
     /// Each part has the keys from its bound to that of the next one. The first part also has all lower keys. No part is empty.
     parts: Vec<(Arc<[u8]>, Arc<Part>)>,
     buckets: Buckets,
-    /// After a split, the parts from this key on may have rows of other buckets. Each change cleans one part.
+    /// After a split, the parts from this key on may have rows of other buckets. Each change and each read of a range cleans one part.
     unclean: Option<Arc<[u8]>>,
 }
 
@@ -58,7 +58,12 @@ impl OrderedRows {
         (self.buckets, self.unclean) = (buckets, Some(Arc::default()));
     }
 
-    fn clean_a_part(&mut self) {
+    /// Returns whether reads may have to skip rows of other buckets.
+    pub(super) fn is_unclean(&self) -> bool {
+        self.unclean.is_some()
+    }
+
+    pub(super) fn clean_a_part(&mut self) {
         let Some(place) = self.unclean.take().map(|key| self.place_of(&key)) else { return };
         self.unclean = self.parts.get(place + 1).map(|(bound, _)| bound.clone());
         let Some((_, part)) = self.parts.get_mut(place) else { return };
