@@ -6,6 +6,7 @@ use super::Node;
 use crate::base::{GroupId, NodeId, NodeKey, line};
 use crate::entity::table::SharedState;
 use crate::raft::Roster;
+use crate::storage::SeparationState;
 
 impl Node {
     /// Returns whether another node is a member, and its link is open.
@@ -30,6 +31,12 @@ impl Node {
     #[doc(hidden)]
     pub fn end_of_group(&self, group: GroupId) -> Option<u8> {
         self.table(group).map(|table| table.end())
+    }
+
+    /// Returns whether this node has yet to give each group that has split rows of its own, for tests and benches.
+    #[doc(hidden)]
+    pub fn is_separating_rows(&self) -> bool {
+        self.inner.core.stores().vitals().is_some_and(|disk| disk.separation != SeparationState::Finished)
     }
 
     /// Returns how many entries of maps the replicas of this node have, or `None` while a dropped map is not swept, for tests.

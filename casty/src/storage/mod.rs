@@ -31,7 +31,7 @@ pub(crate) use budget::MemoryBudget;
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
 pub(crate) use disk::{
-    ClusterFile, DataFolder, FolderMember, OfflineFile, StoredGroup, check_backup_room, used_and_free,
+    ClusterFile, DataFolder, FolderMember, OfflineFile, StoredGroup, check_backup_room, disk_reserve, used_and_free,
 };
 #[cfg(feature = "sim-core")]
 pub(crate) use disk::{DiskCopy, DiskLie, SimulatedFolder};
@@ -44,6 +44,7 @@ pub use entities::{EntityKey, EntityStore, EntityStoreError, MemoryEntityStore, 
 pub(crate) use log::durably;
 pub(crate) use ordered::ORDERED;
 pub use stores::BackupError;
+pub(crate) use stores::SeparationState;
 
 // The modules above use these. They are public for tests and benches.
 #[doc(hidden)]

@@ -155,6 +155,17 @@ pub struct DiskVitals {
     pub(crate) sync_times: Vec<u64>,
     /// Whether the writer has lately had checkpoints to write for most of the time.
     pub(crate) is_busy: bool,
+    pub(crate) separation: SeparationState,
+}
+
+/// How far a disk is with giving each group rows of its own after splits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum SeparationState {
+    #[default]
+    Finished,
+    UnderWay,
+    /// The disk has no room for the copy of any group.
+    LacksSpace,
 }
 
 /// The error of a backup.

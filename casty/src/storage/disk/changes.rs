@@ -7,18 +7,19 @@ use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
 
 use super::checksum::Place;
 use super::point_in_time::Moments;
-use super::rows::{self, Generation, ROWS, RowsTable};
-use super::sizes;
+use super::rows::{self, Generation, ROWS, RowsTable, SWEEP_BYTES};
+use super::separation::{CopyPass, SeparationStep};
+use super::sizes::{self, Sizes};
 use super::state::UnsavedRows;
 use super::synced_journal::Backlog;
 use super::tables::{
     BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_FORMAT, KEY_LEVEL, KEY_RECORD,
     MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotPlace, SnapshotValue, VOTES,
-    VoteValue, extent, place_of, position, sweep_key, vote,
+    VoteValue, extent, head_bytes, place_of, places_in, position, sweep_key, vote,
 };
 use super::work::{Checkpoint, Work};
 use crate::base::{Buckets, GroupId};
-use crate::storage::{ChildGroup, LogEntry, LogPosition, Payload, StoredSnapshot, Vote};
+use crate::storage::{ChildGroup, LogEntry, LogPosition, Payload, SeparationState, StoredSnapshot, Vote};
 
 /// The tables of one transaction.
 pub(super) struct Tables<'a> {
@@ -121,6 +122,8 @@ impl<'a> Tables<'a> {
                 return Ok(self.sweep(*group..=*group)?.into_iter().chain(self.disown(before)?).collect());
             }
             Work::Clear => {
+                // The copies are swept with all other generations.
+                self.moments.separation.take_pass();
                 self.remove_entries(..)?;
                 self.parts.retain(|_, _| false)?;
                 remove_all_groups(&mut self.purged)?;
@@ -147,11 +150,13 @@ impl<'a> Tables<'a> {
                     rows::put(&mut self.rows, *generation, key, value)?;
                 }
             }
+            Work::Sweep(generation) if self.moments.separation.is_copy(*generation) => {}
             Work::Sweep(generation) if !self.moments.may_remove(*generation) => {}
             Work::Sweep(generation) => {
-                let more = self.sweep_part(*generation)?;
+                let more = self.sweep_part(*generation, SWEEP_BYTES)?;
                 return Ok(more.then_some(Work::Sweep(*generation)).into_iter().collect());
             }
+            Work::Separate(step) => self.separate(*step)?,
             Work::Barrier => {}
         }
         Ok(Vec::new())
@@ -198,9 +203,7 @@ impl<'a> Tables<'a> {
     /// Returns one bit for each bucket of a generation that a snapshot owns. Sweeps remove no other rows.
     fn owned(&self, generation: Generation) -> Result<u128, StorageError> {
         let mut owned = 0;
-        for row in self.snapshots.iter()? {
-            let (group, value) = row?;
-            let place = place_of(GroupId(group.value()), value.value())?;
+        for (_, place) in places_in(&self.snapshots)? {
             if place.generation == generation {
                 owned |= place.buckets.mask();
             }
@@ -212,9 +215,14 @@ impl<'a> Tables<'a> {
     fn disown(&mut self, former: Option<(Generation, Buckets)>) -> Result<Option<Work>, StorageError> {
         let Some((generation, buckets)) = former else { return Ok(None) };
         let owned = self.owned(generation)?;
-        if buckets.mask() & !owned == 0 {
+        let lost = buckets.mask() & !owned;
+        if lost == 0 {
             return Ok(None);
         }
+
+        // A copy must not keep rows that no delete reaches. And the sweep may free the space that other copies have lacked.
+        self.moments.separation.abandon(generation, lost);
+        self.moments.separation.set_state(SeparationState::UnderWay);
         if owned != 0 {
             self.node.insert(&*sweep_key(generation), &[][..])?;
         }
@@ -222,16 +230,77 @@ impl<'a> Tables<'a> {
     }
 
     /// Removes some rows without an owner. Returns whether there may be more.
-    fn sweep_part(&mut self, generation: Generation) -> Result<bool, StorageError> {
+    fn sweep_part(&mut self, generation: Generation, bytes_max: usize) -> Result<bool, StorageError> {
         let (owned, key) = (self.owned(generation)?, sweep_key(generation));
         let cursor = self.node.remove(&*key)?.map(|cursor| cursor.value().to_vec());
         let Some(from) = (if owned == 0 { Some(Vec::new()) } else { cursor }) else { return Ok(false) };
         let removed = |key: &[u8]| self.moments.note_change(generation, key);
-        let Some(next) = rows::sweep(&mut self.rows, generation, &from, owned, &removed)? else { return Ok(false) };
+        let Some(next) = rows::sweep(&mut self.rows, (generation, &from), bytes_max, owned, &removed)? else {
+            return Ok(false);
+        };
         if owned != 0 {
             self.node.insert(&*key, &*next)?;
         }
         Ok(true)
+    }
+
+    /// Takes a step of the separation. Since the step was chosen, its copies may have been abandoned, or a reader may have started.
+    fn separate(&mut self, step: SeparationStep) -> Result<(), StorageError> {
+        let moments = self.moments;
+        match step {
+            SeparationStep::Copy(bytes_max) => {
+                if let Some(CopyPass { source, next: Some(from), copies }) = moments.separation.pass() {
+                    let added = |target, key: &[u8]| moments.note_change(target, key);
+                    let next = rows::copy(&mut self.rows, (source, &from), bytes_max, &copies, &added)?;
+                    moments.separation.advance(next);
+                }
+            }
+            SeparationStep::Switch => {
+                if let Some(pass) = moments.separation.take_pass() {
+                    self.switch(&pass)?;
+                }
+            }
+            SeparationStep::Sweep(generation, bytes_max) => {
+                if !moments.is_read(generation) && !self.sweep_part(generation, bytes_max)? {
+                    moments.separation.set_swept(generation);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the snapshots name the copies of their rows. If a group has split during the pass, both halves get its copy.
+    fn switch(&mut self, pass: &CopyPass) -> Result<(), StorageError> {
+        debug_assert!(pass.next.is_none(), "the copies are incomplete");
+        for (group, place) in places_in(&self.snapshots)? {
+            let copy = pass.copies.iter().find(|copy| place.buckets.mask() & !copy.buckets.mask() == 0);
+            if let Some(copy) = copy.filter(|_| place.generation == pass.source) {
+                self.move_snapshot(group, place, copy.target)?;
+                self.moments.separation.moved.add(group, pass.source, copy.target);
+            }
+        }
+        for copy in &pass.copies {
+            debug_assert_eq!(self.owned(copy.target)?, copy.buckets.mask(), "a copy has rows without an owner");
+        }
+
+        // The planner sweeps in steps of its own. After a restart, the mark that `disown` leaves starts an ordinary sweep.
+        self.disown(Some((pass.source, Buckets::ALL)))?;
+        self.moments.separation.add_unswept(pass.source);
+        Ok(())
+    }
+
+    /// Changes the generation that a snapshot names.
+    fn move_snapshot(&mut self, group: GroupId, from: SnapshotPlace, to: Generation) -> Result<(), StorageError> {
+        let Some(row) = self.snapshots.get(group.0)? else { return Ok(()) };
+        let (.., extent, meta) = row.value();
+        let meta = meta.to_vec();
+        drop(row);
+        let place = SnapshotPlace { generation: to, ..from };
+        self.put_place(group, place, head_bytes(extent), &meta)?;
+
+        // The checksum of the sizes covers the generation.
+        let sizes = self.node.get(&*sizes::key_of(group))?.and_then(|row| Sizes::decode(row.value(), group, from));
+        sizes.map_or(Ok(()), |sizes| sizes.write(&mut self.node, group, place))
     }
 
     fn remove_snapshot(&mut self, group: GroupId) -> Result<Option<(Generation, Buckets)>, StorageError> {
@@ -248,8 +317,9 @@ impl<'a> Tables<'a> {
         let before = self.remove_snapshot(*group)?;
         let no_rows = (Generation { group: *group, number: 0 }, Buckets::ALL);
         let (generation, buckets) = rows.as_ref().map_or(no_rows, |rows| (rows.generation, rows.buckets));
+        let generation = self.moments.separation.moved.current(*group, generation);
         if let Some(rows) = rows {
-            self.change_rows(rows)?;
+            self.change_rows(generation, rows)?;
         }
         self.put_snapshot(*group, snapshot, (generation, buckets))?;
         let sizes = rows.as_ref().and_then(|rows| rows.sizes.lock().clone());
@@ -269,6 +339,7 @@ impl<'a> Tables<'a> {
             self.apply(&Work::Purge(*group, snapshot.through))?;
             self.apply(&Work::Vote(*group, *vote))?;
             self.must_sync = true;
+            self.moments.separation.set_state(SeparationState::UnderWay);
         }
         let former = [
             before.filter(|before| *before != (generation, buckets)),
@@ -287,25 +358,42 @@ impl<'a> Tables<'a> {
             let checksum = Place::Part(group.0, number).checksum(&[], part);
             self.parts.insert((group.0, number), (checksum, part))?;
         }
-        let (LogPosition { term, index }, number) = (snapshot.through, rows.0.number);
-        let extent = extent(group, snapshot.head.len(), rows);
-        let checksum = Place::Snapshot(group.0).checksum(&[term, index, number.into(), extent], &snapshot.meta);
-        self.snapshots.insert(group.0, (checksum, term, index, number, extent, &*snapshot.meta))?;
+        let place = SnapshotPlace { through: snapshot.through, generation: rows.0, buckets: rows.1 };
+        self.put_place(group, place, snapshot.head.len(), &snapshot.meta)
+    }
+
+    fn put_place(
+        &mut self,
+        group: GroupId,
+        place: SnapshotPlace,
+        head_bytes: usize,
+        meta: &[u8],
+    ) -> Result<(), StorageError> {
+        let LogPosition { term, index } = place.through;
+        let number = place.generation.number;
+        let extent = extent(group, head_bytes, place.rows());
+        let checksum = Place::Snapshot(group.0).checksum(&[term, index, number.into(), extent], meta);
+        self.snapshots.insert(group.0, (checksum, term, index, number, extent, meta))?;
         Ok(())
     }
 
-    fn change_rows(&mut self, rows: &UnsavedRows) -> Result<(), StorageError> {
-        let is_read = self.moments.is_read(rows.generation);
+    fn change_rows(&mut self, generation: Generation, rows: &UnsavedRows) -> Result<(), StorageError> {
+        let is_read = self.moments.is_read(generation);
+        let pass = self.moments.separation.pass().filter(|pass| pass.source == generation);
         for layer in &rows.layers {
             // Apply the changes in the order of the file, so that each page is written only once.
             let mut changes: Vec<_> = layer.iter().collect();
             changes.sort_unstable_by_key(|(key, _)| *key);
             for (key, value) in changes {
                 if is_read {
-                    self.moments.preserve(&mut self.rows, rows.generation, key)?;
+                    self.moments.preserve(&mut self.rows, generation, key)?;
                 }
-                self.moments.note_change(rows.generation, key);
-                let before = rows::change(&mut self.rows, rows.generation, key, value.as_deref())?;
+                if let Some(target) = pass.as_ref().and_then(|pass| pass.target_of(key)) {
+                    self.moments.note_change(target, key);
+                    rows::change(&mut self.rows, target, key, value.as_deref())?;
+                }
+                self.moments.note_change(generation, key);
+                let before = rows::change(&mut self.rows, generation, key, value.as_deref())?;
                 if let Some(sizes) = &mut *rows.sizes.lock() {
                     sizes.count(key, before, value.as_deref().map(<[u8]>::len));
                 }

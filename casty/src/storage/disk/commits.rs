@@ -243,8 +243,8 @@ impl StoreFile {
         }
     }
 
-    /// Writes checkpoints or purges in a synced transaction that keeps the epoch, so the journal may take frames meanwhile. The file
-    /// must have the entries that they cover. The caller holds `writing`.
+    /// Writes checkpoints, purges or rows in a synced transaction that keeps the epoch, so the journal may take frames meanwhile. The
+    /// file must have the entries that they cover. The caller holds `writing`.
     pub(super) fn write_within_epoch(&self, work: &[&Work]) -> Result<Vec<Work>, StoreError> {
         self.transact(
             |tables| apply(tables, work.iter().copied()),

@@ -168,7 +168,7 @@ impl Change {
             // Without the last snapshot of a log, the file has an earlier one and the entries since then.
             Work::Purge(..) | Work::Checkpoint(_) => None,
             // No snapshot uses these rows.
-            Work::Stage(..) | Work::Sweep(_) => None,
+            Work::Stage(..) | Work::Sweep(_) | Work::Separate(_) => None,
             Work::Forget(_) | Work::Clear | Work::Barrier => None,
         }
     }

@@ -14,6 +14,9 @@ const RESERVE: u64 = 16 << 20;
 /// If less space than this is free, in bytes, the disk counts as full.
 const FULL: u64 = 4 << 20;
 
+const DISK_RESERVE_MIN: u64 = 1 << 30;
+const DISK_RESERVE_MAX: u64 = 16 << 30;
+
 /// How long a measurement of the free space is used.
 const PERIOD: Duration = Duration::from_millis(20);
 
@@ -99,6 +102,12 @@ impl FreeSpace {
             ),
         }
     }
+}
+
+/// Returns the free space below which groups drop the outcomes of finished runs. It is a tenth of the disk within bounds, and never more than
+/// half of it.
+pub(crate) fn disk_reserve(total_bytes: u64) -> u64 {
+    (total_bytes / 10).clamp(DISK_RESERVE_MIN, DISK_RESERVE_MAX).min(total_bytes / 2)
 }
 
 /// Fails unless a backup can write this many more bytes into a folder. A node may use the same disk, so its reserve stays free, and as

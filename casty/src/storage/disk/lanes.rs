@@ -66,6 +66,11 @@ impl Lanes {
         bulk.map_or(&mut self.urgent, |bulk| &mut bulk.queue).push_back(queued);
     }
 
+    /// Returns whether the lane of the rows has work.
+    pub(super) fn has_rows(&self) -> bool {
+        self.bulk.iter().any(|bulk| bulk.lane == Lane::Rows && !bulk.queue.is_empty())
+    }
+
     /// Starts the reads for the next work of each bulk lane.
     pub(super) fn read_ahead(&mut self, start: impl Fn(&Work) -> Option<ReadAhead>) {
         for bulk in &mut self.bulk {

@@ -12,6 +12,7 @@ const STORED: &str = "casty_store_bytes";
 const JOURNAL_ERRORS: &str = "casty_journal_errors_total";
 const SCRUBBED: &str = "casty_store_checked_timestamp_seconds";
 const UNCHECKED: &str = "casty_store_unchecked_pages";
+const SEPARATING: &str = "casty_store_separating";
 const FREE: &str = "casty_disk_free_bytes";
 const MEMORY: &str = "casty_store_memory_bytes";
 const BUDGET: &str = "casty_store_memory_budget_bytes";
@@ -24,6 +25,7 @@ pub(super) struct Meters {
     free: Gauge,
     scrubbed: Gauge,
     unchecked: Gauge,
+    separating: Gauge,
     log_memory: Gauge,
     row_memory: Gauge,
     budget: Gauge,
@@ -39,6 +41,7 @@ impl Meters {
         describe_gauge(FREE, "The free space on the disk of the node's file.");
         describe_gauge(SCRUBBED, "When the last check of the node's whole file has found no damage, as a Unix time.");
         describe_gauge(UNCHECKED, "Pages that were read without a known checksum since the start.");
+        describe_gauge(SEPARATING, "1 until each group that has split has rows of its own in the node's file.");
         describe_counter(JOURNAL_ERRORS, "Writes and syncs of the journal that have failed.");
         describe_gauge(MEMORY, "The memory of the log entries and of the changed rows of all groups.");
         describe_gauge(BUDGET, "The memory that logs, changed rows and the cache may take together.");
@@ -52,6 +55,7 @@ impl Meters {
             free: Gauge::new(FREE, &labels),
             scrubbed: Gauge::new(SCRUBBED, &labels),
             unchecked: Gauge::new(UNCHECKED, &labels),
+            separating: Gauge::new(SEPARATING, &labels),
             log_memory: memory("logs"),
             row_memory: memory("rows"),
             budget: Gauge::new(BUDGET, &labels),
@@ -79,6 +83,10 @@ impl Meters {
 
     pub(super) fn set_unchecked_pages(&self, pages: u64) {
         self.unchecked.set(pages as f64);
+    }
+
+    pub(super) fn set_separating(&self, is_separating: bool) {
+        self.separating.set(f64::from(u8::from(is_separating)));
     }
 
     /// Sets how many errors the journal has had.

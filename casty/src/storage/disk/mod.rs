@@ -48,6 +48,8 @@ mod redb_format;
 mod rewrite;
 mod rows;
 mod scrub;
+mod separation;
+mod separation_planner;
 mod settings;
 #[cfg(feature = "testkit")]
 #[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
@@ -94,7 +96,7 @@ use writer::Writer;
 pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
 pub(crate) use folder::{DataFolder, FolderMember};
-pub(crate) use free_space::{check_backup_room, used_and_free};
+pub(crate) use free_space::{check_backup_room, disk_reserve, used_and_free};
 pub use identity::Identity;
 #[cfg(feature = "sim-core")]
 pub(crate) use lies::DiskLie;
@@ -224,6 +226,13 @@ impl FileContents {
 }
 
 impl DiskStores {
+    /// Returns whether a separation has copied rows, and has not switched to them yet.
+    #[cfg(all(test, feature = "sim"))]
+    pub(crate) fn is_copying_rows(&self) -> bool {
+        let pass = self.writer.file().ok().and_then(|file| file.moments().separation.pass());
+        pass.is_some_and(|pass| pass.next.is_none_or(|next| !next.is_empty()))
+    }
+
     fn disk_log(&self, group: GroupId) -> io::Result<Arc<DiskLog>> {
         let mut logs = self.logs.lock();
         if let Some(log) = logs.get(&group) {

@@ -13,12 +13,14 @@ use parking_lot::{Mutex, MutexGuard};
 use redb::StorageError;
 
 use super::rows::{self, Generation, ROWS, RowAddress, RowsTable};
+use super::separation::Separation;
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::Buckets;
+use crate::storage::bucket::owns;
 use crate::storage::{RowBatch, RowReader};
 
-/// The point-in-time reads that are under way.
+/// The point-in-time reads that are under way, and all else that has to learn of a changed row.
 #[derive(Default)]
 pub(super) struct Moments {
     readers: Mutex<Readers>,
@@ -26,6 +28,7 @@ pub(super) struct Moments {
     writes: Mutex<()>,
     /// The changed rows that a [rewrite](super::rewrite) has to copy again, while one is under way.
     changed: Mutex<Option<BTreeSet<RowAddress>>>,
+    pub(super) separation: Separation,
 }
 
 #[derive(Default)]
@@ -38,6 +41,7 @@ struct Readers {
 /// The progress of a reader.
 struct Reading {
     of: Generation,
+    buckets: Buckets,
     /// The generation with the rows that were preserved for this reader.
     preserved: Generation,
     /// The last key that the reader has read.
@@ -76,11 +80,11 @@ impl Moments {
         is_read(&self.readers.lock().open, generation)
     }
 
-    /// Preserves a row that is about to change, for all readers that have not read it yet.
+    /// Preserves a row that is about to change, for all readers that have not read it yet and will not skip it.
     pub(super) fn preserve(&self, rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<(), StorageError> {
         let mut missing = Vec::new();
         for reading in &mut self.readers.lock().open {
-            if reading.of == of && reading.after.as_deref() < Some(key) {
+            if reading.of == of && reading.after.as_deref() < Some(key) && owns(reading.buckets, key) {
                 reading.has_preserved = true;
                 missing.push(reading.preserved);
                 self.note_change(reading.preserved, key);
@@ -99,8 +103,8 @@ impl Moments {
         is_free
     }
 
-    fn begin(&self, of: Generation, preserved: Generation) {
-        self.readers.lock().open.push(Reading { of, preserved, after: None, has_preserved: false });
+    fn begin(&self, (of, buckets): (Generation, Buckets), preserved: Generation) {
+        self.readers.lock().open.push(Reading { of, buckets, preserved, after: None, has_preserved: false });
     }
 
     /// Records the last key that a reader has read. The reader needs only the rows after it.
@@ -141,7 +145,7 @@ impl MomentReader {
     /// well defined.
     pub(super) fn begin((of, buckets): (Generation, Buckets), moments: &Moments, writer: Arc<Writer>) -> Self {
         let preserved = writer.new_generation(of.group);
-        moments.begin(of, preserved);
+        moments.begin((of, buckets), preserved);
         Self { of, buckets, preserved, after: None, ended: false, writer }
     }
 }

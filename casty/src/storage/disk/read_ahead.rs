@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::file::StoreFile;
-use super::rows::{self, Generation, ROWS};
+use super::rows::{self, Generation, ROWS, SWEEP_BYTES};
+use super::separation::SeparationStep;
 use super::state::Changes;
 use super::tables::{NODE, sweep_key};
 use super::work::{Checkpoint, Work};
@@ -37,15 +38,23 @@ impl ReadAhead {
     /// Starts the reads, if the work needs any. Their end unparks the calling thread.
     pub(super) fn start(file: &Arc<StoreFile>, work: &Work) -> Option<Self> {
         let read: Box<dyn FnOnce(&Reader) + Send> = match work {
-            Work::Checkpoint(Checkpoint { rows: Some(rows), .. })
+            Work::Checkpoint(Checkpoint { group, rows: Some(rows), .. })
                 if rows.layers.iter().any(|layer| layer.iter().nth(SAMPLE_ROWS).is_some()) =>
             {
-                let generation = rows.generation;
+                let generation = file.moments().separation.moved.current(*group, rows.generation);
                 let layers = rows.layers.clone();
                 Box::new(move |reader| reader.read_changed(generation, &layers))
             }
             &Work::Sweep(generation) if file.read_pace.is_slow() => {
-                Box::new(move |reader| reader.read_swept(generation))
+                Box::new(move |reader| reader.read_swept(generation, SWEEP_BYTES))
+            }
+            &Work::Separate(SeparationStep::Sweep(generation, bytes)) if file.read_pace.is_slow() => {
+                Box::new(move |reader| reader.read_swept(generation, bytes))
+            }
+            &Work::Separate(SeparationStep::Copy(bytes)) if file.read_pace.is_slow() => {
+                let pass = file.moments().separation.pass()?;
+                let from = pass.next?;
+                Box::new(move |reader| reader.read_part(pass.source, &from, bytes))
             }
             _ => return None,
         };
@@ -103,11 +112,16 @@ impl Reader {
         let _ = self.file.read_rows(|view| Ok(view.get(generation.key(key))?.is_some()));
     }
 
-    fn read_swept(&self, generation: Generation) {
-        let _ = self.file.read(|read| {
-            let cursor = read.open_table(NODE)?.get(&*sweep_key(generation))?;
-            let from = cursor.as_ref().map_or(&[][..], |cursor| cursor.value());
-            Ok(rows::sweep_end(&read.open_table(ROWS)?, generation, from)?)
+    fn read_swept(&self, generation: Generation, bytes: usize) {
+        let cursor = self.file.read(|read| {
+            Ok(read.open_table(NODE)?.get(&*sweep_key(generation))?.map(|cursor| cursor.value().to_vec()))
         });
+        self.read_part(generation, &cursor.ok().flatten().unwrap_or_default(), bytes);
+    }
+
+    fn read_part(&self, generation: Generation, from: &[u8], bytes: usize) {
+        let _ = self
+            .file
+            .read(|read| Ok(rows::visit_part(&read.open_table(ROWS)?, (generation, from), bytes, &mut |_, _| {})?));
     }
 }

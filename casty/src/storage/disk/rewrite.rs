@@ -70,7 +70,7 @@ pub(super) fn rewrite_on<B: StorageBackend>(
     check_folder(&file, folder)?;
     check_space(&file)?;
     writer.wait()?;
-    wait_for_sweeps(writer, check)?;
+    wait_for_sweeps(writer, &file, check)?;
 
     let rewrite = Rewrite::begin(writer, &file, folder);
     let copy = rewrite.open_copy(backend(rewrite.create_file()?)?)?;
@@ -116,9 +116,11 @@ fn check_space(file: &StoreFile) -> io::Result<()> {
 }
 
 /// Waits until the rows are gone that have no owner now. They are earlier copies of rows, which a delete does not reach.
-fn wait_for_sweeps(writer: &Writer, check: Check<'_>) -> io::Result<()> {
+fn wait_for_sweeps(writer: &Writer, file: &StoreFile, check: Check<'_>) -> io::Result<()> {
     let deadline = Instant::now() + SWEEP_WAIT_MAX;
     let mut awaited = writer.read(unswept)?;
+    // Deletes do reach the copies of a separation, which waits for the rewrite.
+    awaited.retain(|generation| !file.moments().separation.is_copy(*generation));
     while !awaited.is_empty() {
         if Instant::now() >= deadline {
             return Err(io::Error::other("a backup or a new replica still uses earlier rows; try again later"));
@@ -133,11 +135,12 @@ fn wait_for_sweeps(writer: &Writer, check: Check<'_>) -> io::Result<()> {
 
 /// Returns the generations that have rows without an owner.
 fn unswept(read: &ReadTransaction) -> Result<Vec<Generation>, redb::Error> {
-    let owned = tables::owned_generations(read)?;
+    let places = tables::snapshot_places(read)?;
     let node = read.open_table(tables::NODE)?;
     let mut unswept = Vec::new();
     for generation in rows::generations(&read.open_table(ROWS)?, rows::ALL)? {
-        if !owned.contains(&generation) || node.get(&*tables::sweep_key(generation))?.is_some() {
+        let is_owned = places.iter().any(|(_, place)| place.generation == generation);
+        if !is_owned || node.get(&*tables::sweep_key(generation))?.is_some() {
             unswept.push(generation);
         }
     }

@@ -1,13 +1,15 @@
 //! The table rows in the file.
 
 use std::ops::{Bound, RangeInclusive};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
-use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
+use redb::{CursorError, ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
 use super::cursor::{Cursor, Row, key_after};
-use crate::base::{Buckets, Direction, GroupId, RangeScan};
+use super::separation::RowCopy;
+use crate::base::{BUCKETS, Buckets, Direction, GroupId, RangeScan};
 use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
 
@@ -44,7 +46,8 @@ pub(super) type AddressedRow = (RowAddress, Option<Bytes>);
 /// No two generations have the same number, even in different groups. So work that is left for an old generation can never affect
 /// a new one.
 ///
-/// When a group splits, both halves keep its generation. They write the rows of different buckets, and skip the others when they read.
+/// When a group splits, both halves keep its generation. They write the rows of different buckets, and skip the others when they read,
+/// until their rows are [separated](super::separation).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Generation {
     pub(super) group: GroupId,
@@ -58,8 +61,24 @@ impl Generation {
 
     /// Returns the key after all rows of the generation.
     pub(super) fn end(self) -> (u16, u32, &'static [u8]) {
-        // The number cannot overflow: see `Writer::new_generation`.
+        // The number cannot overflow: see `GenerationNumbers::next`.
         (self.group.0, self.number.saturating_add(1), &[])
+    }
+}
+
+/// The highest generation number so far.
+pub(super) struct GenerationNumbers(AtomicU32);
+
+impl GenerationNumbers {
+    pub(super) fn after(newest: u32) -> Self {
+        Self(newest.into())
+    }
+
+    /// Returns a new generation.
+    pub(super) fn next(&self, group: GroupId) -> Generation {
+        // Numbers cannot run out: there is one for each received snapshot, each group that is opened for the first time, each copy
+        // after a split, and each reader.
+        Generation { group, number: self.0.fetch_add(1, Ordering::Relaxed).saturating_add(1) }
     }
 }
 
@@ -287,16 +306,54 @@ fn delete(rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<Option
     Ok(rows.remove(of.key(key))?.map(|old| old.value().1.len()))
 }
 
-/// Removes some of the rows of a generation from a key on, except for those whose buckets have a bit in `kept`. Returns the next key if
-/// there are more.
+/// Appends about `bytes_max` bytes of a generation, from a key on, to the copies that have their buckets. Returns the next key if there are
+/// more.
+pub(super) fn copy(
+    rows: &mut RowsTable<'_>,
+    (of, from): (Generation, &[u8]),
+    bytes_max: usize,
+    copies: &[RowCopy],
+    added: &dyn Fn(Generation, &[u8]),
+) -> Result<Option<Vec<u8>>, StorageError> {
+    let mut copy_of_bucket = [None; BUCKETS as usize];
+    for (position, copy) in copies.iter().enumerate() {
+        copy_of_bucket[usize::from(copy.buckets.first)..usize::from(copy.buckets.end)].fill(Some(position));
+    }
+    let mut found = vec![Vec::new(); copies.len()];
+    let next = visit_part(rows, (of, from), bytes_max, &mut |key, value| {
+        if let Some(position) = copy_of_bucket[usize::from(bucket_of_key(key))] {
+            found[position].push((key.to_vec(), value.to_vec()));
+        }
+    })?;
+
+    for (RowCopy { target, .. }, found) in copies.iter().zip(found) {
+        // A cursor fills its pages, while `insert` would leave them half empty.
+        let mut end = rows.lower_bound_mut(Bound::Included(target.end()))?;
+        for (key, value) in &found {
+            added(*target, key);
+            let row = (Place::Row(*target, key).checksum(&[], value), &**value);
+            match end.insert_before(target.key(key), row) {
+                Ok(()) => {}
+                Err(CursorError::Storage(why)) => return Err(why),
+                Err(_) => return Err(out_of_place(of.key(key))),
+            }
+        }
+        end.close()?;
+    }
+    Ok(next)
+}
+
+/// Removes about `bytes_max` bytes of a generation from a key on, except for the rows whose buckets have a bit in `kept`. Returns the next
+/// key if there are more.
 pub(super) fn sweep(
     rows: &mut RowsTable<'_>,
-    of: Generation,
-    from: &[u8],
+    (of, from): (Generation, &[u8]),
+    bytes_max: usize,
     kept: u128,
     removed: &dyn Fn(&[u8]),
 ) -> Result<Option<Vec<u8>>, StorageError> {
-    let until = sweep_end(rows, of, from)?;
+    // This checks the rows. One with a damaged key may only seem to have no owner.
+    let until = visit_part(rows, (of, from), bytes_max, &mut |_, _| {})?;
     let end = until.as_deref().map_or(of.end(), |until| of.key(until));
     rows.retain_in(of.key(from)..end, |(.., key), _| {
         let is_kept = kept >> bucket_of_key(key) & 1 == 1;
@@ -308,11 +365,12 @@ pub(super) fn sweep(
     Ok(until)
 }
 
-/// Returns the key before which a [`sweep`] from `from` ends, if more rows follow.
-pub(super) fn sweep_end(
+/// Checks and visits about `bytes_max` bytes of a generation from a key on. Returns the next key if more rows follow.
+pub(super) fn visit_part(
     rows: &impl ReadableTable<RowKey, RowValue>,
-    of: Generation,
-    from: &[u8],
+    (of, from): (Generation, &[u8]),
+    bytes_max: usize,
+    visit: &mut dyn FnMut(&[u8], &[u8]),
 ) -> Result<Option<Vec<u8>>, StorageError> {
     let mut bytes = 0;
     for row in rows.range(of.key(from)..of.end())? {
@@ -321,11 +379,12 @@ pub(super) fn sweep_end(
         if key < from {
             return Err(out_of_place(of.key(key)));
         }
-        if bytes >= SWEEP_BYTES {
+        if bytes >= bytes_max {
             return Ok(Some(key.to_vec()));
         }
-        // A row with a damaged key may only seem to have no owner.
-        bytes += key.len() + value(of, key, row.value())?.len();
+        let value = value(of, key, row.value())?;
+        bytes += key.len() + value.len();
+        visit(key, value);
     }
     Ok(None)
 }

@@ -85,6 +85,8 @@ const JOURNAL_DELAY: Duration = Duration::from_secs(1);
 /// The time between two scrubs. A simulation is too short for a daily one.
 const SCRUB_PERIOD: Duration = Duration::from_secs(5);
 
+const SEPARATION_STEP_BYTES: usize = 256;
+
 /// How often a sync checks whether the disk still hangs.
 const HANG_PERIOD: Duration = Duration::from_millis(50);
 
@@ -244,6 +246,11 @@ impl SimulatedDisk {
 
     pub(super) fn scrub_period(&self) -> Option<Duration> {
         (!self.skips_scrubs).then_some(SCRUB_PERIOD)
+    }
+
+    /// Returns the size of a separation's steps. Where there are faults, they should meet it although the tables are tiny.
+    pub(super) fn separation_step_bytes(&self) -> Option<usize> {
+        self.scrub_period().map(|_| SEPARATION_STEP_BYTES)
     }
 
     fn checks(&self) -> PageChecks {

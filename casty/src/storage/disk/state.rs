@@ -12,7 +12,7 @@ use parking_lot::{Mutex, RwLock};
 use super::memory::Charge;
 use super::overlay::OverlayReader;
 use super::point_in_time::MomentReader;
-use super::rows::{self, Generation};
+use super::rows::{self, Generation, RowsView};
 use super::sizes::{SharedSizes, Sizes};
 use super::work::Work;
 use super::writer::Writer;
@@ -99,7 +99,7 @@ pub(super) struct DiskState {
 }
 
 pub(super) struct DiskTable {
-    /// The generation that has the unchanged rows.
+    /// The generation that has the unchanged rows, unless they have [moved](super::separation::MovedRows) since.
     generation: Generation,
     buckets: Buckets,
     /// If changes in memory belong to buckets that the table has given up: the buckets that it had.
@@ -131,6 +131,7 @@ struct Layer {
 /// A frozen table that has to be saved. It holds the writer weakly: it waits in the writer's queue, and a handle there would
 /// keep the file open.
 pub(super) struct Unsaved {
+    group: GroupId,
     writer: Weak<Writer>,
     /// The size of the changes since the freeze before this one.
     bytes: u64,
@@ -183,14 +184,32 @@ impl DiskState {
         Self { group, writer, table: Arc::new(RwLock::new(table)) }
     }
 
+    /// Reads the file. `read` also gets the generation in which its view has the rows that the table had in `generation`.
+    fn read_file<T>(
+        &self,
+        generation: Generation,
+        read: impl Fn(&RowsView, Generation) -> Result<T, redb::Error>,
+    ) -> io::Result<T> {
+        let current = || self.writer.moved.current(self.group, generation);
+        loop {
+            // The view must be opened between two switches. An earlier one may lack the copy, and a later one the old rows.
+            let before = current();
+            let found = self.writer.read_rows(|view| (current() == before).then(|| read(view, before)).transpose())?;
+            if let Some(found) = found {
+                return Ok(found);
+            }
+        }
+    }
+
     /// Reads the rows in the file, and returns their sizes. Snapshots that are saved meanwhile make the result inexact.
-    fn measure(&self, of: (Generation, Buckets)) -> io::Result<Sizes> {
-        let none = Generation { number: 0, ..of.0 };
+    fn measure(&self, (generation, buckets): (Generation, Buckets)) -> io::Result<Sizes> {
+        let none = Generation { number: 0, ..generation };
         let mut sizes = Sizes::EMPTY;
         let mut after = None;
         loop {
-            let (batch, last) =
-                self.writer.read_rows(|view| rows::read_after(view, of, none, after.as_deref(), MEASURED_BYTES))?;
+            let (batch, last) = self.read_file(generation, |view, of| {
+                rows::read_after(view, (of, buckets), none, after.as_deref(), MEASURED_BYTES)
+            })?;
             for (key, value) in batch.build().iter() {
                 sizes.count(key, None, Some(value.len()));
             }
@@ -248,7 +267,7 @@ impl StateStore for DiskState {
             // Changes leave the memory only after the file has them, so the file is read last. Writers need not wait for that.
             let generation = table.generation;
             drop(table);
-            let value = self.writer.read_rows(|view| rows::get(view, generation, key))?;
+            let value = self.read_file(generation, |view, of| rows::get(view, of, key))?;
             // If a snapshot has replaced the rows meanwhile, a sweep may have removed this one.
             if self.table.read().generation == generation {
                 return Ok(value);
@@ -307,21 +326,24 @@ impl StateStore for DiskState {
         drop(table);
         layers.iter().for_each(|changes| changes.scan(scan, &mut changed));
         let scan = RefCell::new(scan);
-        self.writer.read_rows(|view| rows::scan(view, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
+        self.read_file(generation, |view, of| {
+            rows::scan(view, of, &mut scan.borrow_mut(), &|key| changed.contains(key))
+        })
     }
 
     fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
         self.writer.check()?;
         // Changes leave the memory only after the file has them, so the file is read last.
         let table = self.table.read();
-        let of = (table.generation, table.buckets);
+        let generation = table.generation;
+        let buckets = table.buckets;
         table.changes.range(table.buckets, scan);
         for layer in table.layers.iter().rev() {
             layer.changes.range(table.buckets, scan);
         }
         drop(table);
         let scan = RefCell::new(scan);
-        self.writer.read_rows(|view| rows::range(view, of, &mut scan.borrow_mut()))
+        self.read_file(generation, |view, of| rows::range(view, (of, buckets), &mut scan.borrow_mut()))
     }
 
     fn freeze(&self) -> io::Result<FrozenRows> {
@@ -336,6 +358,7 @@ impl StateStore for DiskState {
             table.layers.push_back(Layer { number: layer, changes: changes.into(), charge, queued: false });
         }
         let unsaved = Unsaved {
+            group: self.group,
             writer,
             bytes,
             table: self.table.clone(),
@@ -397,14 +420,12 @@ impl StateStore for DiskState {
     #[cfg(any(test, feature = "sim-core"))]
     fn all_rows(&self) -> io::Result<RowBatch> {
         let table = self.table.read();
-        let saved = self.writer.read(|read| {
-            let mut saved = Vec::new();
-            rows::each(read, (table.generation, table.buckets), |key, value| {
-                saved.push((key.to_vec(), value.to_vec()))
-            })?;
-            Ok(saved)
+        let none = Generation { number: 0, ..table.generation };
+        let (saved, _) = self.read_file(table.generation, |view, of| {
+            rows::read_after(view, (of, table.buckets), none, None, usize::MAX)
         })?;
-        let mut all: BTreeMap<_, _> = saved.iter().map(|(key, value)| (&**key, &**value)).collect();
+        let saved = saved.build();
+        let mut all: BTreeMap<_, _> = saved.iter().collect();
         let layers = table.layers.iter().map(|layer| &*layer.changes).chain([&table.changes]);
         for (key, value) in layers.flat_map(Changes::iter) {
             match value {
@@ -474,10 +495,8 @@ pub(in crate::storage) fn read_unsaved(rows: Box<dyn Any + Send>) -> io::Result<
     drop(table);
     let file = writer.file()?;
     let _writes = file.moments().lock_writes();
-    Ok(Box::new(OverlayReader::new(
-        MomentReader::begin((unsaved.generation, unsaved.buckets), file.moments(), writer),
-        layers,
-    )))
+    let generation = writer.moved.current(unsaved.group, unsaved.generation);
+    Ok(Box::new(OverlayReader::new(MomentReader::begin((generation, unsaved.buckets), file.moments(), writer), layers)))
 }
 
 impl DiskState {

@@ -379,7 +379,7 @@ pub(super) fn read_snapshot(
         Place::Part(group.0, number).check(checksum, &[], bytes)?;
         head.extend_from_slice(bytes);
     }
-    if head.len() as u64 != extent % (1 << HEAD_BITS) {
+    if head.len() != head_bytes(extent) {
         return Err(StorageError::Corrupted(format!("a part of the snapshot of group {group} is missing")).into());
     }
     let snapshot = StoredSnapshot { through: place.through, meta: Bytes::copy_from_slice(meta), head: head.into() };
@@ -406,6 +406,11 @@ impl SnapshotPlace {
 pub(super) fn extent(group: GroupId, head_bytes: usize, (generation, buckets): (Generation, Buckets)) -> u64 {
     let (origin, given_up) = (u64::from(group.0 ^ generation.group.0), u64::from(BUCKETS - buckets.end));
     head_bytes as u64 | origin << HEAD_BITS | given_up << (HEAD_BITS + u16::BITS)
+}
+
+/// Returns the size of the head in an [`extent`].
+pub(super) fn head_bytes(extent: u64) -> usize {
+    (extent % (1 << HEAD_BITS)) as usize
 }
 
 /// Returns the key in [`NODE`] that exists while a generation with owners has rows of other buckets. Its value is the key of the row
@@ -443,14 +448,21 @@ pub(super) fn stale(read: &ReadTransaction, groups: RangeInclusive<GroupId>) -> 
     Ok(stale)
 }
 
-/// Returns the generation of each snapshot.
-pub(super) fn owned_generations(read: &ReadTransaction) -> Result<Vec<Generation>, redb::Error> {
-    let mut owned = Vec::new();
-    for row in read.open_table(SNAPSHOTS)?.iter()? {
+/// Returns the place of each snapshot.
+pub(super) fn snapshot_places(read: &ReadTransaction) -> Result<Vec<(GroupId, SnapshotPlace)>, redb::Error> {
+    Ok(places_in(&read.open_table(SNAPSHOTS)?)?)
+}
+
+pub(super) fn places_in(
+    snapshots: &impl ReadableTable<u16, SnapshotValue>,
+) -> Result<Vec<(GroupId, SnapshotPlace)>, StorageError> {
+    let mut places = Vec::new();
+    for row in snapshots.iter()? {
         let (group, value) = row?;
-        owned.push(place_of(GroupId(group.value()), value.value())?.generation);
+        let group = GroupId(group.value());
+        places.push((group, place_of(group, value.value())?));
     }
-    Ok(owned)
+    Ok(places)
 }
 
 /// Returns the highest generation number.

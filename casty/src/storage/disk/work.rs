@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::rows::Generation;
+use super::separation::SeparationStep;
 use super::state::UnsavedRows;
 use crate::base::GroupId;
 use crate::storage::{ChildGroup, Flushed, LogEntry, LogPosition, Payload, RowBatch, StoredSnapshot, Vote};
@@ -29,6 +30,8 @@ pub(super) enum Work {
     Stage(Generation, RowBatch),
     /// Removes the rows of a generation that no snapshot owns, in several transactions.
     Sweep(Generation),
+    /// A step of the [separation](super::separation).
+    Separate(SeparationStep),
     /// Changes nothing. It is done when all logs and snapshots that were queued before it are durable.
     Barrier,
 }
@@ -69,8 +72,9 @@ impl Work {
             Self::Checkpoint(checkpoint) => checkpoint.bytes(),
             Self::Stage(_, rows) => rows.bytes().len() as u64,
             Self::Sweep(_) => super::rows::SWEEP_BYTES as u64,
+            Self::Separate(SeparationStep::Copy(bytes) | SeparationStep::Sweep(_, bytes)) => *bytes as u64,
             Self::Truncate(..) | Self::Purge(..) | Self::Vote(..) | Self::Forget(..) | Self::Clear | Self::Barrier => 0,
-            Self::SetLevel(..) | Self::Forgotten(..) => 0,
+            Self::SetLevel(..) | Self::Forgotten(..) | Self::Separate(SeparationStep::Switch) => 0,
         }
     }
 
@@ -103,7 +107,7 @@ impl Work {
             Self::Checkpoint(_) | Self::Barrier => Lane::Snapshots,
             // They remove earlier logs and snapshots, so they must not overtake them.
             Self::Forget(_) | Self::Clear => Lane::Snapshots,
-            Self::Stage(..) | Self::Sweep(_) => Lane::Rows,
+            Self::Stage(..) | Self::Sweep(_) | Self::Separate(_) => Lane::Rows,
         }
     }
 }

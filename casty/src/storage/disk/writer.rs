@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
@@ -21,8 +21,10 @@ use super::memory::Memory;
 use super::meters::Meters;
 use super::pace::Pace;
 use super::read_ahead::ReadAhead;
-use super::rows::{Generation, RowsView};
+use super::rows::{Generation, GenerationNumbers, RowsView};
 use super::scrub::{Scrub, ScrubThread};
+use super::separation::MovedRows;
+use super::separation_planner::SeparationPlanner;
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
@@ -32,7 +34,7 @@ use super::work::{Checkpoint, Queued, Work};
 use super::writer_load::WriterLoad;
 use super::{StoreError, beside};
 use crate::base::{GroupId, line};
-use crate::storage::{DiskTrouble, DiskVitals, Flushed, LogPosition, MemoryBudget};
+use crate::storage::{DiskTrouble, DiskVitals, Flushed, LogPosition, MemoryBudget, SeparationState};
 
 /// Collects the work of all groups and writes it in shared transactions, each with one fsync. A transaction takes only some of
 /// the rows that wait, because there can be many.
@@ -49,8 +51,8 @@ pub(super) struct Writer {
     open: RwLock<Option<Open>>,
     thread: Mutex<Option<JoinHandle<()>>>,
     scrub: Mutex<Option<ScrubThread>>,
-    /// The highest generation number so far.
-    newest: AtomicU32,
+    pub(super) numbers: Arc<GenerationNumbers>,
+    pub(super) moved: Arc<MovedRows>,
     meters: Arc<Meters>,
     pace: Arc<Pace>,
     pub(super) load: WriterLoad,
@@ -70,6 +72,16 @@ struct Health {
 /// The interval in which a failed call looks for the error that caused its own.
 const CAUSE_PERIOD: Duration = Duration::from_millis(1);
 
+/// How often a separation that waits looks whether it can continue.
+const SEPARATION_WAIT: Duration = Duration::from_millis(200);
+
+/// The time between two steps of a simulated separation.
+#[cfg(feature = "testkit")]
+const SIMULATED_STEP_PERIOD: Duration = Duration::from_millis(20);
+
+/// A store that closes continues its sweeps for this many steps. The next start does the rest.
+const CLOSING_SWEEPS_MAX: usize = 64;
+
 struct Open {
     file: Arc<StoreFile>,
     queue: UnboundedSender<Queued>,
@@ -81,6 +93,9 @@ impl Writer {
     /// Starts the thread. `newest` is the highest generation number in the file.
     pub(super) fn start(file: StoreFile, newest: u32, meters: Meters, budget: MemoryBudget) -> Result<Self, io::Error> {
         let (writer, mut work) = Self::new(file, newest, meters, budget, Instant::now);
+        // Only the file of a node has a lock. Other files live for minutes.
+        let is_of_node = work.file.lock.is_some();
+        work.planner = is_of_node.then(|| SeparationPlanner::new(&work.file, writer.numbers.clone(), None));
         let (meters, mut disk) = (writer.meters.clone(), SlowDisk::default());
         let run = move || {
             while let Some(mut batch) = work.wait() {
@@ -88,7 +103,7 @@ impl Writer {
                 let follow_up = match batch.long_checkpoints() {
                     _ if work.should_turn(&batch) => work.write_turning(&mut batch, &meters),
                     Some(first) => work.write_long(&mut batch, first, &meters),
-                    None if work.only_trims_logs(&batch) => work.write_purges(&mut batch, &meters),
+                    None if work.is_independent_of_frames(&batch) => work.write_independent(&mut batch, &meters),
                     None => work.write(&mut batch),
                 };
                 let took = started.elapsed();
@@ -103,8 +118,7 @@ impl Writer {
         *writer.thread.lock() = Some(thread);
 
         let file = writer.file()?;
-        // Only the file of a node has a lock. Other files live for minutes.
-        if file.lock.is_some() {
+        if is_of_node {
             *writer.scrub.lock() = Some(ScrubThread::start(writer.new_scrub(&file))?);
         }
         Ok(writer)
@@ -122,11 +136,23 @@ impl Writer {
         if let Some(period) = disk.scrub_period() {
             tokio::spawn(writer.new_scrub(&work.file).simulate(period));
         }
+        work.planner = Some(SeparationPlanner::new(&work.file, writer.numbers.clone(), disk.separation_step_bytes()));
         tokio::spawn(async move {
+            let mut step_at = tokio::time::Instant::now();
             loop {
                 work.drain();
+                if tokio::time::Instant::now() >= step_at {
+                    work.separate();
+                    step_at = tokio::time::Instant::now() + SIMULATED_STEP_PERIOD;
+                }
                 let Some(mut batch) = work.lanes.take() else {
-                    let Some(next) = work.queue.recv().await else { return work.finish() };
+                    let next = if work.is_separating() {
+                        let Ok(next) = tokio::time::timeout_at(step_at, work.queue.recv()).await else { continue };
+                        next
+                    } else {
+                        work.queue.recv().await
+                    };
+                    let Some(next) = next else { return work.finish() };
                     work.lanes.push(next);
                     continue;
                 };
@@ -162,15 +188,18 @@ impl Writer {
             pace: pace.clone(),
             queue,
             lanes: Lanes::default(),
+            planner: None,
+            closing_sweeps: 0,
         };
         let writer = Self {
             memory,
             damage: file.damage.clone(),
+            moved: file.moments().separation.moved.clone(),
             health,
             open: RwLock::new(Some(Open { file, queue: sender, thread: None })),
             thread: Mutex::default(),
             scrub: Mutex::default(),
-            newest: newest.into(),
+            numbers: Arc::new(GenerationNumbers::after(newest)),
             meters: Arc::new(meters),
             pace,
             load: WriterLoad::default(),
@@ -242,9 +271,7 @@ impl Writer {
 
     /// Returns a new generation.
     pub(super) fn new_generation(&self, group: GroupId) -> Generation {
-        // Numbers cannot run out: there is one for each received snapshot, each group that is opened for the first time, and each
-        // reader.
-        Generation { group, number: self.newest.fetch_add(1, Ordering::Relaxed).saturating_add(1) }
+        self.numbers.next(group)
     }
 
     /// Returns an error if a write or read has failed, or if damage was found.
@@ -272,6 +299,7 @@ impl Writer {
         self.meters.set_memory(&self.memory);
         self.meters.set_journal_errors(open.file.journal_errors.load(Ordering::Relaxed));
         self.meters.set_unchecked_pages(self.damage.unknown_pages());
+        self.meters.set_separating(open.file.moments().separation.state() != SeparationState::Finished);
         let file = open.file.path().display();
         match (self.has_warned.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
             (false, Some(_)) => {
@@ -306,7 +334,13 @@ impl Writer {
         let space = space.map(|(used, free)| (used, used.saturating_add(free)));
         // A disk that hangs or is full holds up checkpoints at any load.
         let is_busy = self.load.is_busy() && self.pace.trouble().is_none() && self.space() == Space::Enough;
-        DiskVitals { space, sync_times: self.meters.sync_times.counts(), is_busy }
+        let separation = self.open.read().as_ref().map(|open| open.file.moments().separation.state());
+        DiskVitals {
+            space,
+            sync_times: self.meters.sync_times.counts(),
+            is_busy,
+            separation: separation.unwrap_or_default(),
+        }
     }
 
     /// Returns an error if large work that can wait must not be queued, because it would take the space that entries and votes
@@ -388,6 +422,10 @@ struct WriterLoop {
     pace: Arc<Pace>,
     queue: UnboundedReceiver<Queued>,
     lanes: Lanes,
+    /// `None` if the rows of the file are not separated.
+    planner: Option<SeparationPlanner>,
+    /// The steps of sweeps since the store began to close.
+    closing_sweeps: usize,
 }
 
 impl WriterLoop {
@@ -401,17 +439,42 @@ impl WriterLoop {
             if self.memory.has_too_many_rows() {
                 self.lanes.hurry_snapshots();
             }
+            self.separate();
             self.lanes.read_ahead(|work| ReadAhead::start(&self.file, work));
             if let Some(batch) = self.lanes.take() {
                 return Some(batch);
             }
             match self.lanes.pause() {
                 Some(pause) => thread::park_timeout(pause),
+                None if self.is_separating() => thread::park_timeout(SEPARATION_WAIT),
                 None => {
                     let next = self.queue.blocking_recv()?;
                     self.lanes.push(next);
                 }
             }
+        }
+    }
+
+    /// Returns whether a separation has work left. It ends with the store, and the next start resumes it.
+    fn is_separating(&self) -> bool {
+        self.planner.is_some()
+            && self.file.moments().separation.state() != SeparationState::Finished
+            && !self.queue.is_closed()
+            && self.health.failed.get().is_none()
+    }
+
+    /// Queues the next step of the separation. All other rows go first, because groups wait for them, or their removal frees space.
+    fn separate(&mut self) {
+        if !self.is_separating() || self.lanes.has_rows() {
+            return;
+        }
+        let Some(planner) = &mut self.planner else { return };
+        match planner.next_step(&self.file, &|| self.file.disk_bytes()) {
+            Ok(Some(step)) => self.lanes.push(Queued { work: Work::Separate(step), done: None }),
+            Ok(None) => {}
+            // The read that has met the cause reports it.
+            Err(why) if why.has_earlier_cause() => {}
+            Err(why) => self.health.fail(why),
         }
     }
 
@@ -453,6 +516,7 @@ impl WriterLoop {
                 Work::Append(..) if !queued.work.is_promise() => {}
                 Work::Barrier => is_due = true,
                 Work::Checkpoint(Checkpoint { child: None, .. }) | Work::Stage(..) | Work::Sweep(_) => is_due = true,
+                Work::Separate(_) => is_due = true,
                 Work::Purge(group, through) if self.only_trims(group, through) => is_due = true,
                 _ => return false,
             }
@@ -533,12 +597,13 @@ impl WriterLoop {
         self.follow_up_of(written)
     }
 
-    /// Returns whether a batch has purges, and none of its other work or of the journal's frames depends on them.
-    fn only_trims_logs(&self, batch: &Batch) -> bool {
-        let is_purge = |queued: &Queued| matches!(queued.work, Work::Purge(..));
-        batch.queued.iter().any(is_purge)
+    /// Returns whether a batch has purges or a step of the separation, and none of its other work or of the journal's frames depends on
+    /// them.
+    fn is_independent_of_frames(&self, batch: &Batch) -> bool {
+        let is_long = |queued: &Queued| matches!(queued.work, Work::Purge(..) | Work::Separate(_));
+        batch.queued.iter().any(is_long)
             && batch.queued.iter().all(|queued| match queued.work {
-                Work::Append(..) => true,
+                Work::Append(..) | Work::Separate(_) => true,
                 Work::Purge(group, through) => self.only_trims(group, through),
                 _ => false,
             })
@@ -550,13 +615,14 @@ impl WriterLoop {
         self.file.read(|read| has_entry(read, group, through)).unwrap_or(false)
     }
 
-    /// Writes a batch that [only trims logs](Self::only_trims_logs). Its entries and later ones go to the journal meanwhile.
-    fn write_purges(&mut self, batch: &mut Batch, meters: &Meters) -> Vec<Work> {
+    /// Writes a batch that [is independent of the frames](Self::is_independent_of_frames). Its entries and later ones go to the journal meanwhile.
+    fn write_independent(&mut self, batch: &mut Batch, meters: &Meters) -> Vec<Work> {
         let file = self.file.clone();
         let (Some(journal), None) = (file.synced_journal(), self.health.failed.get()) else { return self.write(batch) };
         self.lanes.put_back(batch.take_entries());
 
         self.pace.begin(batch.bytes());
+        drop(batch.ahead.take());
         let _writing = file.writing.lock();
         let written = self.write_beside(journal, batch, meters, &|work| file.write_within_epoch(work));
         self.follow_up_of(written)
@@ -625,10 +691,15 @@ impl WriterLoop {
     }
 
     /// Completes a batch: adds its follow-up work and calls the callbacks.
-    fn end(&mut self, batch: Batch, took: Duration, follow_up: Vec<Work>) {
+    fn end(&mut self, batch: Batch, took: Duration, mut follow_up: Vec<Work>) {
         self.pace.end();
         self.drain();
         self.lanes.set_worthwhile_bytes(self.file.worthwhile_bytes());
+        if self.queue.is_closed() {
+            // All follow-up work is sweeps, and one can take minutes.
+            follow_up.truncate(CLOSING_SWEEPS_MAX.saturating_sub(self.closing_sweeps));
+            self.closing_sweeps += follow_up.len();
+        }
         self.lanes.written(&batch, took, follow_up);
         self.complete(batch.queued);
     }

@@ -74,6 +74,16 @@ impl<'a> Cluster<'a> {
         self.hosts.iter().map(|host| (host.number, host.disk()))
     }
 
+    /// Returns the nodes that are in the middle of copying the rows of split groups.
+    #[cfg(all(test, feature = "sim"))]
+    pub(super) fn nodes_that_copy_rows(&self) -> Vec<usize> {
+        let copies = |host: &&Host| match host.incarnation().map(|incarnation| &incarnation.disk) {
+            Some(super::disk::Disk::Durable(folder)) => folder.stores().is_some_and(|stores| stores.is_copying_rows()),
+            _ => false,
+        };
+        self.hosts.iter().filter(copies).map(|host| host.number).collect()
+    }
+
     /// Returns whether the disk of a machine was damaged or reverted, and its repair may not have ended.
     pub(crate) fn is_damaged(&self, node: usize) -> bool {
         self.hosts[node].is_damaged

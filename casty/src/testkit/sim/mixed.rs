@@ -251,7 +251,7 @@ impl Scenario {
         self.mixed_of(Some(store.to_owned()), Pace { timeout_ms: STORE_TIMEOUT_MS, ..Pace::default() });
     }
 
-    fn mixed_of(&mut self, store: Option<String>, pace: Pace) {
+    pub(super) fn mixed_of(&mut self, store: Option<String>, pace: Pace) {
         self.upgrades = self.seed() % 2 == 1;
         let books = Books::new();
         let (of_nodes, of_clients) = ((books.clone(), pace.clone(), store.clone()), (books.clone(), pace.clone()));

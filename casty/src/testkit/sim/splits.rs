@@ -54,11 +54,15 @@ impl Splits {
 
 #[cfg(all(test, feature = "sim"))]
 mod tests {
-    use super::super::{FaultKind, Faults, Replica, Sim};
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::super::{FaultKind, Faults, Replica, Scenario, Sim};
     use super::*;
     use crate::base::repetitions;
     use crate::entity::table::is_split;
     use crate::storage::Payload;
+    use crate::testkit::workload::Pace;
 
     /// Returns the index of the last split in the log of a replica of a data group.
     fn last_split(replica: &Replica) -> Option<u64> {
@@ -100,5 +104,41 @@ mod tests {
             run.always(("each voter has the log before a split", voters_have_the_log_before_a_split));
             run.always(("a split stays in the log until its child is placed", a_split_stays_until_its_child_is_placed));
         });
+    }
+
+    #[test]
+    fn a_loss_of_power_in_the_middle_of_a_separation_loses_nothing() {
+        let faults = Faults::none().with(FaultKind::Split).with(FaultKind::PowerLoss).with(FaultKind::Blackout);
+        let faults = faults.every(Duration::from_millis(500)).longest(Duration::from_millis(300));
+        let mut sim = Sim::new(3).durable().faults(faults).lasting(Duration::from_secs(3));
+        // Checkpoints have to meet the copies, and rows have to leave the memory, or else a wrong copy would stay hidden.
+        sim.raft.checkpoint_bytes = 256;
+        let interruptions = Arc::new(AtomicUsize::new(0));
+        let scenario = |run: &mut Scenario| {
+            run.mixed_of(None, Pace { objects: 40, ..Pace::default() });
+            let interruptions = interruptions.clone();
+            let mut copying = Vec::<usize>::new();
+            let count = move |cluster: &Cluster<'_>| {
+                let is_up = |number: &usize| cluster.nodes().any(|(running, _)| running == *number);
+                interruptions.fetch_add(copying.iter().filter(|number| !is_up(number)).count(), Ordering::Relaxed);
+                copying = cluster.nodes_that_copy_rows();
+                copying.retain(is_up);
+                Ok(())
+            };
+            run.always(("interruptions are counted", count));
+            run.finally("each group gets its own rows", async |client| {
+                while client.node().is_separating_rows() {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+                Ok(())
+            });
+        };
+
+        // In about half of the runs, no loss of power meets a copy.
+        let mut seeds = 0..200;
+        while interruptions.load(Ordering::Relaxed) < repetitions(3, 100) {
+            let seed = seeds.next().expect("too few losses of power have met a copy");
+            sim.run(seed..seed + 1, scenario);
+        }
     }
 }

@@ -26,6 +26,7 @@ use crate::node::ops::report::words::argument;
 use crate::node::ops::restore::archive::Archiving;
 use crate::node::ops::restore::backup::Backups;
 use crate::raft::Group;
+use crate::storage::SeparationState;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
 const REPORTED_MAX: usize = 512;
@@ -314,12 +315,13 @@ impl OwnFigures {
 
     pub(super) fn sections(&self) -> Sections {
         let splits = self.reconciler.waiting_splits().into_iter().map(|(group, voters)| WaitingSplit { group, voters });
-        let has_busy_writer = self.core.stores().vitals().is_some_and(|disk| disk.is_busy);
+        let disk = self.core.stores().vitals();
         Sections {
             damage: self.damage(),
             network: self.network(),
             splits: splits.collect(),
-            has_busy_writer,
+            has_busy_writer: disk.as_ref().is_some_and(|disk| disk.is_busy),
+            keeps_mixed_rows: disk.is_some_and(|disk| disk.separation == SeparationState::LacksSpace),
             over_budget: self.over_budget(),
         }
     }
@@ -406,4 +408,50 @@ fn busiest<T>(mut all: Vec<T>, load: impl Fn(&T) -> u64) -> Vec<T> {
         all.truncate(REPORTED_MAX);
     }
     all
+}
+
+#[cfg(all(test, feature = "sim"))]
+mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use crate::base::{GroupId, Tally};
+    use crate::net::{MemoryNet, Tls};
+    use crate::node::{Node, NodeConfig};
+    use crate::storage::{DiskVitals, LogStore, MemoryStores, SeparationState, StateStore, Stores};
+
+    struct CrowdedStores;
+
+    impl Stores for CrowdedStores {
+        fn log(&self, group: GroupId) -> io::Result<Arc<dyn LogStore>> {
+            MemoryStores.log(group)
+        }
+
+        fn state(&self, group: GroupId) -> io::Result<Box<dyn StateStore>> {
+            MemoryStores.state(group)
+        }
+
+        fn vitals(&self) -> Option<DiskVitals> {
+            Some(DiskVitals {
+                space: None,
+                is_busy: false,
+                sync_times: Tally::default().counts(),
+                separation: SeparationState::LacksSpace,
+            })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_status_names_a_node_without_room_to_separate_rows() {
+        let config = NodeConfig::new("first:7000").node_id("first").tls(Tls::insecure());
+        let config = config.net(Arc::new(MemoryNet::default())).stores(Arc::new(CrowdedStores));
+        let node = Node::start(config).await.unwrap();
+        node.ready().await.unwrap();
+        let report = format!("{:?}", node.monitor().cluster().await);
+        assert!(
+            report.contains("has too little disk space to separate the data of groups that have split"),
+            "{report}"
+        );
+        node.shutdown().await;
+    }
 }

@@ -217,6 +217,14 @@ impl FaultyDisk {
         self.0.state.lock().bytes_read
     }
 
+    /// Returns the space that the store's file takes. Blocks that were never written take none.
+    pub(super) fn used_bytes(&self) -> u64 {
+        const EMPTY: [u8; 4_096] = [0; 4_096];
+        let state = self.0.state.lock();
+        let written = state.files[STORE].bytes.chunks(EMPTY.len()).filter(|block| **block != EMPTY);
+        (written.count() * EMPTY.len()) as u64
+    }
+
     pub(super) fn syncs(&self) -> u64 {
         self.0.state.lock().syncs
     }

@@ -5,7 +5,8 @@ use std::path::Path;
 use super::super::file::StoreFile;
 use super::super::rows;
 use super::rows::{Rows, generations, key, put, save_durably, saved};
-use super::{GROUP, at, identity, open, snapshot};
+use super::separation::open_without_planner;
+use super::{GROUP, at, identity, snapshot};
 use crate::base::{BUCKETS, Buckets, GroupId, Level};
 use crate::storage::bucket::owns;
 use crate::storage::suite::durable;
@@ -18,7 +19,7 @@ const VOTE: Vote = Vote { term: 1, node: 0, committed: false };
 
 /// Returns a store whose group has split, and the table of that group. Half of the rows were not saved before.
 fn split(folder: &Path) -> (DiskStores, Box<dyn StateStore>) {
-    let stores = open(folder);
+    let stores = open_without_planner(folder);
     let (log, state) = (stores.log(GROUP).unwrap(), stores.state(GROUP).unwrap());
     put(&*state, 0..100, b"old");
     save_durably(&log, &*state, 1);
@@ -50,7 +51,7 @@ fn each_half_has_its_own_rows_without_a_copy() {
     save_durably(&stores.log(GROUP).unwrap(), &*parent, 3);
     drop((log, parent, child));
     assert_eq!((generations(stores, folder.path()).len(), rows_in(folder.path())), (1, 200));
-    let stores = open(folder.path());
+    let stores = open_without_planner(folder.path());
     assert_eq!(saved(&stores.log(GROUP).unwrap()), rows_of(LOWER, b"old"));
     assert_eq!(saved(&stores.log(CHILD).unwrap()), rows_of(UPPER, b"new"));
 }
@@ -63,12 +64,12 @@ fn a_half_that_is_forgotten_takes_only_its_own_rows_along() {
         durable(|done| stores.forget(gone, done)).unwrap();
         drop(stores);
         // An opening finishes a sweep that was interrupted.
-        let stores = open(folder.path());
+        let stores = open_without_planner(folder.path());
         assert_eq!(saved(&stores.log(stays).unwrap()), rows_of(buckets, b"old"));
         assert!(stores.log(CHILD).unwrap().forgotten().unwrap().is_some() || gone == GROUP);
         drop(stores);
         assert_eq!(rows_in(folder.path()), rows_of(buckets, b"old").len() as u64);
-        let stores = open(folder.path());
+        let stores = open_without_planner(folder.path());
         durable(|done| stores.forget(stays, done)).unwrap();
         assert_eq!(generations(stores, folder.path()), []);
     }

@@ -12,10 +12,7 @@ use crate::node::core::Core;
 use crate::node::ops::monitor::protocol::{Answer, Question};
 use crate::node::ops::monitor::queries::Queries;
 use crate::node::ops::monitor::view::Disk;
-
-/// The reserve of a disk is a tenth of its size within these bounds, and never more than half of it.
-const DISK_RESERVE_MIN: u64 = 1 << 30;
-const DISK_RESERVE_MAX: u64 = 16 << 30;
+use crate::storage::disk_reserve;
 
 /// The pause between two looks at the disks.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -25,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 fn room_on(disk: Option<Disk>, groups: u64) -> Room {
     let Some(Disk { used_bytes, total_bytes }) = disk else { return Room::Memory };
-    let reserve = (total_bytes / 10).clamp(DISK_RESERVE_MIN, DISK_RESERVE_MAX).min(total_bytes / 2);
+    let reserve = disk_reserve(total_bytes);
     let free = total_bytes.saturating_sub(used_bytes);
     if free < reserve { Room::Short { free, groups } } else { Room::Enough }
 }

@@ -61,6 +61,7 @@ impl Survey<'_> {
         findings.extend(Self::stuck_work(stuck));
         findings.extend(self.repair_notes());
         findings.extend(self.filling_disks());
+        findings.extend(self.mixed_rows());
         findings.extend(self.full_link_notes());
         findings.extend(self.slow_look_up_notes());
         findings.extend(self.moves());
@@ -414,6 +415,16 @@ impl Survey<'_> {
         let filling = self.nodes_with(|it| !it.is_full && it.details.disk.is_some_and(is_almost_full));
         let verbs = ["has a disk that is over 90 % full", "have disks that are over 90 % full"];
         self.finding(FindingKind::DiskAlmostFull, Ok, &filling, verbs, FREE_SPACE)
+    }
+
+    fn mixed_rows(&self) -> Option<Finding> {
+        let nodes = self.nodes_with(|it| it.sections.keeps_mixed_rows);
+        let verbs = [
+            "has too little disk space to separate the data of groups that have split",
+            "have too little disk space to separate the data of groups that have split",
+        ];
+        let remedy = format!("Backups, new replicas and lookups read more until it is separated. {FREE_SPACE}");
+        self.finding(FindingKind::DiskAlmostFull, Ok, &nodes, verbs, &remedy)
     }
 
     fn moves(&self) -> Vec<Finding> {

@@ -15,6 +15,7 @@ const NETWORK: u16 = 2;
 const SPLITS: u16 = 3;
 const BUSY_WRITER: u16 = 5;
 const ENTITY_MEMORY: u16 = 6;
+const MIXED_ROWS: u16 = 8;
 
 /// The sections in a frame, each with its tag. Empty ones are left out.
 pub(crate) type TaggedSections = Vec<(u16, Bytes)>;
@@ -30,6 +31,8 @@ pub(crate) struct Sections {
     /// Whether the writer of its store is busy most of the time. This section has no content.
     pub(crate) has_busy_writer: bool,
     pub(crate) over_budget: Option<BusyEntities>,
+    /// Whether its disk has no room to separate the rows of groups that have split. The section has no content.
+    pub(crate) keeps_mixed_rows: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +103,9 @@ impl Sections {
         if let Some(busy) = &self.over_budget {
             tagged.push((ENTITY_MEMORY, encode(busy).unwrap_or_default().into()));
         }
+        if self.keeps_mixed_rows {
+            tagged.push((MIXED_ROWS, Bytes::new()));
+        }
         tagged
     }
 
@@ -112,6 +118,7 @@ impl Sections {
             splits: section(SPLITS).and_then(|bytes| decode(bytes).ok()).unwrap_or_default(),
             has_busy_writer: section(BUSY_WRITER).is_some(),
             over_budget: section(ENTITY_MEMORY).and_then(|bytes| decode(bytes).ok()),
+            keeps_mixed_rows: section(MIXED_ROWS).is_some(),
         }
     }
 }
@@ -128,8 +135,10 @@ mod tests {
             splits: vec![WaitingSplit { group: GroupId(1), voters: vec![NodeKey(7)] }],
             has_busy_writer: true,
             over_budget: Some(BusyEntities { bytes: 2, budget: 1 }),
+            keeps_mixed_rows: true,
         };
         let mut tagged = sections.to_tagged();
+        assert!(tagged.contains(&(8, Bytes::new())), "the format of the note about mixed rows has changed");
         tagged.insert(0, (999, Bytes::from_static(b"later")));
         assert_eq!(Sections::from_tagged(&tagged), sections);
         assert_eq!(Sections::from_tagged(&tagged[..1].to_vec()), Sections::default());
