@@ -198,6 +198,8 @@ pub(crate) struct Handled {
     pub(crate) sends: Vec<Held>,
     /// Whether the request has a guard, or begins a run. Its answer then waits for a majority, whatever the type has set.
     pub(crate) is_guarded: bool,
+    /// Whether the handler has neither asked nor changed transient fields.
+    pub(crate) is_repeatable: bool,
 }
 
 /// Why a handler or a hook runs.

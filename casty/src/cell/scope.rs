@@ -1,7 +1,7 @@
 //! Holds back what the handlers of one cell send.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll};
 
 use parking_lot::Mutex;
@@ -36,6 +36,8 @@ pub(super) struct CellScope {
     /// overtake earlier messages.
     sends: AtomicU64,
     held: Mutex<Vec<Held>>,
+    /// Whether the handler has done nothing that its report would hide, such as an ask.
+    is_repeatable: AtomicBool,
 }
 
 impl CellScope {
@@ -51,6 +53,7 @@ impl CellScope {
             version: AtomicU64::new(0),
             sends: AtomicU64::new(0),
             held: Mutex::default(),
+            is_repeatable: AtomicBool::new(false),
         }
     }
 
@@ -68,6 +71,17 @@ impl CellScope {
         *self.running.lock() = Some((request, callers, handler));
         self.version.store(version, Ordering::Release);
         self.sends.store(sends, Ordering::Release);
+        self.is_repeatable.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that the handler has an effect beside its record and its sends, which a second run would repeat.
+    pub(super) fn note_effect(&self) {
+        self.is_repeatable.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns whether the last handler has had no such effect.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.is_repeatable.load(Ordering::Relaxed)
     }
 
     /// Ends a handler or hook, and returns the messages that it sent.
@@ -113,6 +127,8 @@ impl Scope for CellScope {
     }
 
     fn poll_committed(&self, cx: &mut Context<'_>, _ticket: &mut Option<u64>) -> Poll<Result<(), AskFailure>> {
+        // Each ask of a handler waits here first.
+        self.note_effect();
         self.progress.poll(cx, self.version.load(Ordering::Acquire), self.sends.load(Ordering::Acquire))
     }
 

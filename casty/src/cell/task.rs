@@ -428,6 +428,7 @@ impl CellTask {
             return Err(unwound(panic));
         }
         if is_transient {
+            self.scope.note_effect();
             let sends = self.scope.take();
             check_transient(self.recorder(), &sends)?;
             self.host.report(Report::Changed);
@@ -615,7 +616,8 @@ impl CellTask {
         // The caller may ask for the outcome at once, and only a committed run is found.
         let is_guarded =
             has_guard || write.as_ref().is_some_and(|write| write.operations.iter().any(Operation::is_of_queue));
-        self.host.report(Report::Handled(Handled { cause, write, reply, sends, is_guarded }));
+        let is_repeatable = self.scope.is_repeatable();
+        self.host.report(Report::Handled(Handled { cause, write, reply, sends, is_guarded, is_repeatable }));
     }
 
     /// Answers a request without a record.

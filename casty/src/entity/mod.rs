@@ -65,7 +65,7 @@ pub(crate) use origins::Origins;
 pub(crate) use programs::AnnouncedProgram;
 #[cfg(feature = "sim")]
 pub(crate) use programs::{ActorOutline, Outline};
-pub(crate) use protocol::{Announcement, Leading, decode_to_region, decode_to_router};
+pub(crate) use protocol::{Announcement, Leading, confirm_replies, decode_to_region, decode_to_router};
 #[cfg(feature = "sim")]
 pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, encode_to_router};
 pub(crate) use region::{EntityBudget, EntityMemory, Expiry, LiveEntities, Region, Regions, Replies};

@@ -82,7 +82,16 @@ mod tests {
         };
         let groups = [known(parent, first, 1), known(parent.at(first).unwrap(), BUCKETS, 2)];
         let (entity, access, body, lineage) = ("alice".into(), Access::Write, Vec::new().into(), Default::default());
-        let what = Call::Request(Request { sequence: 5, floor: 0, entity, tag: 1, access, body, lineage });
+        let what = Call::Request(Request {
+            sequence: 5,
+            floor: 0,
+            entity,
+            tag: 1,
+            access,
+            body,
+            lineage,
+            offers_witness: false,
+        });
         let session = SessionId { origin: NodeKey(3), entity_type: 7, shard: 0 };
         let frames = fan_out(&groups, &RegionMessage { group: parent, session, counter: 1, what });
         let calls: Vec<_> = frames.into_iter().map(|(to, frame)| (to.0, frame.what)).collect();

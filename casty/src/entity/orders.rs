@@ -166,8 +166,16 @@ mod tests {
     fn a_client_may_use_a_key_but_no_request_of_a_runner() {
         let is_forbidden = |tag| {
             let (entity, body, lineage) = ("a".into(), Vec::new().into(), Default::default());
-            let what =
-                Call::Request(Request { sequence: 0, floor: 0, entity, tag, access: Access::Write, body, lineage });
+            let what = Call::Request(Request {
+                sequence: 0,
+                floor: 0,
+                entity,
+                tag,
+                access: Access::Write,
+                body,
+                lineage,
+                offers_witness: false,
+            });
             let session = SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 };
             let mut frame = RegionMessage { group: GroupId(1), session, counter: 1, what };
             frame.restrict(|| true);

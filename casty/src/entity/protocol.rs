@@ -64,6 +64,8 @@ pub(crate) struct Request {
     pub(crate) access: Access,
     pub(crate) body: SmallBytes,
     pub(crate) lineage: Lineage,
+    /// Whether it is a read whose sender takes an [unconfirmed](Outcome::Unconfirmed) reply.
+    pub(crate) offers_witness: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -142,6 +144,17 @@ enum CallHeader<'a> {
         name: &'a str,
         trace: Option<(&'a str, &'a str)>,
     },
+    /// A read that [offers a witness](Request::offers_witness). The name may be empty. Only peers that
+    /// [read it](super::FrameTransport::can_witness) get this.
+    Witnessed {
+        sequence: u64,
+        floor: u64,
+        entity: &'a str,
+        tag: u32,
+        callers: Vec<Caller>,
+        name: &'a str,
+        trace: Option<(&'a str, &'a str)>,
+    },
 }
 
 impl RegionMessage {
@@ -154,10 +167,15 @@ impl RegionMessage {
             Call::InUse { leader, epoch, sessions } => {
                 (CallHeader::InUse { leader: *leader, epoch: *epoch, sessions: sessions.clone() }, None)
             }
-            Call::Request(Request { sequence, floor, entity, tag, access, body, lineage }) => {
+            Call::Request(Request { sequence, floor, entity, tag, access, body, lineage, offers_witness }) => {
                 let (sequence, floor, tag, read) = (*sequence, *floor, *tag, *access == Access::Read);
                 let entity = entity.as_str();
                 let header = match (lineage.callers(), lineage.context().trace(), lineage.context().caller()) {
+                    (callers, trace, name) if *offers_witness => {
+                        let name = name.map_or("", |name| name);
+                        let trace = trace.map(|trace| (trace.traceparent(), trace.tracestate()));
+                        CallHeader::Witnessed { sequence, floor, entity, tag, callers: callers.to_vec(), name, trace }
+                    }
                     (callers, trace, name) if lineage.is_send() => {
                         let name = name.map_or("", |name| name);
                         let trace = trace.map(|trace| (trace.traceparent(), trace.tracestate()));
@@ -194,6 +212,7 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
     {
         return Err(DecodeError::Trailing { of: "a message to a region", used, bytes: bytes.len() });
     }
+    let offers_witness = matches!(header.what, CallHeader::Witnessed { .. });
     let request = |sequence, floor, entity: &str, tag, read, lineage| {
         let access = if read { Access::Read } else { Access::Write };
         Call::Request(Request {
@@ -204,6 +223,7 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
             access,
             body: SmallBytes::part_of(bytes, &bytes[used..]),
             lineage,
+            offers_witness,
         })
     };
     let what = match header.what {
@@ -225,6 +245,9 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
         CallHeader::Sent { sequence, floor, entity, tag, read, callers, name, trace } => {
             let lineage = lineage_of(callers, name, trace.unwrap_or_default());
             request(sequence, floor, entity, tag, read, lineage.sent(true))
+        }
+        CallHeader::Witnessed { sequence, floor, entity, tag, callers, name, trace } => {
+            request(sequence, floor, entity, tag, true, lineage_of(callers, name, trace.unwrap_or_default()))
         }
     };
     Ok(RegionMessage { group: header.group, session: header.session, counter: header.counter, what })
@@ -270,7 +293,9 @@ impl RouterMessage {
     /// Returns the approximate size in a frame, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Self::Answer { outcome: Outcome::Value(value), .. } => MESSAGE_OVERHEAD_BYTES + value.len(),
+            Self::Answer { outcome: Outcome::Value(value) | Outcome::Unconfirmed { value, .. }, .. } => {
+                MESSAGE_OVERHEAD_BYTES + value.len()
+            }
             Self::Answer { outcome: Outcome::Refused(why), .. } => MESSAGE_OVERHEAD_BYTES + why.to_string().len(),
             Self::Answer { outcome: Outcome::Unknown(reason), .. } => MESSAGE_OVERHEAD_BYTES + reason.len(),
             Self::Ended { answer, .. } => MESSAGE_OVERHEAD_BYTES + answer.len(),
@@ -292,6 +317,25 @@ pub(crate) enum Outcome {
     Refused(Refusal),
     /// The change may or may not be committed, for this reason.
     Unknown(String),
+    /// The encoded reply to a read that [offers a witness](Request::offers_witness). The leader of this term has asked no voter, so
+    /// the reply is valid only if the receiver [still votes for that leader](confirm_replies).
+    Unconfirmed { term: u64, value: SmallBytes },
+}
+
+/// Turns the unconfirmed replies in a frame that has arrived into values, if this node still `follows` their sender in their term.
+/// A router passes no other one to its caller.
+pub(crate) fn confirm_replies(messages: &mut [RouterMessage], follows: &dyn Fn(u64) -> bool) {
+    let mut confirmed = None;
+    for message in messages {
+        if let RouterMessage::Answer { outcome, .. } = message
+            && let Outcome::Unconfirmed { term, value } = outcome
+            && (confirmed == Some(*term) || follows(*term))
+        {
+            // All replies of the frame were made before this check.
+            confirmed = Some(*term);
+            *outcome = Outcome::Value(value.clone());
+        }
+    }
 }
 
 impl From<&Recorded> for Outcome {
@@ -310,7 +354,7 @@ impl Outcome {
         let why = match self {
             Self::Full => "the mailbox of the entity is full".to_owned(),
             Self::Refused(why) => why.to_string(),
-            Self::Value(_) | Self::Failed | Self::Unknown(_) => return self,
+            Self::Value(_) | Self::Failed | Self::Unknown(_) | Self::Unconfirmed { .. } => return self,
         };
         Self::Unknown(format!("the request may have been applied earlier, and is refused now: {why}"))
     }
@@ -357,6 +401,11 @@ enum OutcomeItem<'a> {
     Full,
     Unavailable(&'a str),
     Unknown(&'a str),
+    Unconfirmed {
+        term: u64,
+        #[serde(serialize_with = "at_once")]
+        value: &'a [u8],
+    },
 }
 
 /// Appends the body of a frame with several messages of one group's region.
@@ -383,6 +432,7 @@ pub(crate) fn encode_to_router(group: GroupId, messages: &[RouterMessage], out: 
                         OutcomeItem::Unavailable(&sentence)
                     }
                     Outcome::Unknown(reason) => OutcomeItem::Unknown(reason),
+                    Outcome::Unconfirmed { term, value } => OutcomeItem::Unconfirmed { term: *term, value },
                 };
                 RouterItem::Answer { session: *session, counter: *counter, sequence: *sequence, outcome }
             }
@@ -417,6 +467,9 @@ pub(crate) fn decode_to_router(bytes: &Bytes) -> Result<(GroupId, Vec<RouterMess
                     OutcomeItem::Full => Outcome::Full,
                     OutcomeItem::Unavailable(reason) => Outcome::Refused(Refusal::from_sentence(reason)),
                     OutcomeItem::Unknown(reason) => Outcome::Unknown(reason.to_owned()),
+                    OutcomeItem::Unconfirmed { term, value } => {
+                        Outcome::Unconfirmed { term, value: SmallBytes::part_of(bytes, value) }
+                    }
                 };
                 RouterMessage::Answer { session, counter, sequence, outcome }
             }
@@ -484,6 +537,7 @@ mod tests {
                 access: Access::Write,
                 body: b"message".to_vec().into(),
                 lineage: callers.clone().into(),
+                offers_witness: false,
             };
             let what = Call::Request(request);
             let mut out = Vec::new();

@@ -3,8 +3,9 @@
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use crate::base::{Level, NodeKey};
+use crate::base::{GroupId, Level, NodeKey};
 use crate::net::wire::Kind;
+use crate::raft::LeaderId;
 
 /// Sends frames to peers. The implementation uses the cluster's links; tests use a map.
 pub(crate) trait FrameTransport: Send + Sync + 'static {
@@ -44,6 +45,12 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
 
     /// Returns whether the peer can read level 2, and so takes the list of the sessions in use.
     fn ends_sessions(&self, _to: NodeKey) -> bool {
+        false
+    }
+
+    /// Returns whether this process votes for the leader of a group on another node, and that node takes
+    /// [reads with a witness](super::protocol::Request::offers_witness).
+    fn can_witness(&self, _group: GroupId, _leader: LeaderId) -> bool {
         false
     }
 

@@ -13,9 +13,12 @@ use super::inner::Inner;
 use super::services::losses;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
-use crate::entity::{AnnouncedProgram, Announcement, decode_to_region, decode_to_router, older_clients};
+use crate::entity::{
+    AnnouncedProgram, Announcement, confirm_replies, decode_to_region, decode_to_router, older_clients,
+};
 use crate::net::wire::Kind;
 use crate::net::{Inbound, Member, PeerEvent};
+use crate::raft::LeaderId;
 
 /// Passes frames and events of the cluster to the parts of the node. It is created before the node, and holds it weakly.
 #[derive(Default)]
@@ -41,9 +44,7 @@ impl Inbound for Dispatch {
                 Ok(())
             }
             Kind::ENTITY => inner.to_region(from, &body),
-            Kind::REPLY => {
-                decode_to_router(&body).map(|(group, messages)| inner.core.router().receive(from, group, messages))
-            }
+            Kind::REPLY => inner.to_router(from, &body),
             Kind::ROUTE => decode_control(&body).map(|announcement| inner.learn(from, announcement)),
             Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machines.copies().receive(from, message)),
             Kind::DESK => decode_control(&body).map(|message| inner.gateway.receive(from, message)),
@@ -163,10 +164,15 @@ impl Inner {
             (ours, outcome) = self.admission.accept_raft(id);
             self.carry_out(outcome);
         }
-        // The groups of a node that has ended close a moment later. An old copy must not win or cast a vote meanwhile.
-        if ours && !self.has_removed(from) && self.core.readiness().why_ended().is_none() {
+        if ours && self.may_support(from) {
             self.core.host().receive(from, body.split_off(size_of::<u64>()));
         }
+    }
+
+    /// Returns whether this node may count towards a majority of `peer`.
+    fn may_support(&self, peer: NodeKey) -> bool {
+        // The groups of a node that has ended close a moment later. An old copy must not win or cast a vote meanwhile.
+        !self.has_removed(peer) && self.core.readiness().why_ended().is_none()
     }
 
     /// Returns whether the cluster has removed this incarnation of a node, as far as this node knows.
@@ -207,6 +213,15 @@ impl Inner {
                 )
             }
         }
+        Ok(())
+    }
+
+    fn to_router(&self, from: NodeKey, body: &Bytes) -> Result<(), DecodeError> {
+        let (group, mut messages) = decode_to_router(body)?;
+        confirm_replies(&mut messages, &|term| {
+            self.may_support(from) && self.core.host().follows(group, LeaderId { term, node: from })
+        });
+        self.core.router().receive(from, group, messages);
         Ok(())
     }
 

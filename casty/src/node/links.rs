@@ -14,7 +14,7 @@ use crate::base::{GroupId, NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
 use crate::net::{Cluster, Lane, Member, RoundTrip};
-use crate::raft::{DataSent, Links};
+use crate::raft::{DataSent, Host, LeaderId, Links};
 
 /// Sends frames over the links of the cluster.
 ///
@@ -27,6 +27,8 @@ pub(crate) struct NodeLinks {
     level: Arc<AtomicU16>,
     cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
+    /// It is held weakly, because it holds these links.
+    host: OnceLock<Weak<Host>>,
     /// The nodes of the cluster that have returned without their state, with the keys that they had before.
     lost: RwLock<BTreeSet<NodeKey>>,
 }
@@ -34,8 +36,13 @@ pub(crate) struct NodeLinks {
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
     pub(crate) fn new(cluster: &Arc<Cluster>, levels: Levels, level: Arc<AtomicU16>) -> Arc<Self> {
-        let (cluster_id, lost) = Default::default();
-        Arc::new(Self { me: cluster.me().key, levels, level, cluster: Arc::downgrade(cluster), cluster_id, lost })
+        let (cluster_id, host, lost) = Default::default();
+        Arc::new(Self { me: cluster.me().key, levels, level, cluster: Arc::downgrade(cluster), cluster_id, host, lost })
+    }
+
+    /// Sets the host of this node's groups.
+    pub(crate) fn set_host(&self, host: &Arc<Host>) {
+        let _ = self.host.set(Arc::downgrade(host));
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
@@ -221,6 +228,13 @@ impl FrameTransport for NodeLinks {
 
     fn ends_sessions(&self, to: NodeKey) -> bool {
         self.supports(to, Capability::SessionEnds)
+    }
+
+    fn can_witness(&self, group: GroupId, leader: LeaderId) -> bool {
+        let host = || self.host.get().and_then(Weak::upgrade);
+        leader.node != self.me
+            && host().is_some_and(|host| host.follows(group, leader))
+            && self.supports(leader.node, Capability::WitnessedReads)
     }
 
     fn level(&self) -> u16 {

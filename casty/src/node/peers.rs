@@ -74,6 +74,8 @@ pub(crate) enum Capability {
     Sends,
     /// The poll whether a node reaches a leader of entities.
     LeaderPolls,
+    /// The read whose caller confirms the leadership itself, and its reply.
+    WitnessedReads,
 }
 
 impl Capability {
@@ -87,7 +89,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            HeartbeatBundles | Losses | Marks | Sections | Sends | LeaderPolls => 5,
+            HeartbeatBundles | Losses | Marks | Sections | Sends | LeaderPolls | WitnessedReads => 5,
         }
     }
 }

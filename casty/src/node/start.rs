@@ -353,6 +353,7 @@ pub(super) fn assemble_core(
         config.memory_budget,
         system.name(),
     );
+    links.set_host(&host);
     Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router)
 }
 

@@ -171,6 +171,18 @@ impl Group {
         Err(NotLeader { group: self.id, leader: self.engine.watch_leadership().view().leader })
     }
 
+    /// Returns whether a majority still follows `leader`, so that no later leader was elected before the call. Unlike
+    /// [`confirm`](Self::confirm), it doesn't wait until committed entries are applied.
+    pub(crate) async fn still_leads(&self, leader: LeaderId) -> bool {
+        self.engine.confirm_votes(leader, self.settings.quorum_patience()).await
+    }
+
+    /// Returns the voters of which any one can confirm this node's leadership alone: if it [follows](super::Host::follows)
+    /// `leader` after this call, no later leader was elected before the call.
+    pub(crate) fn sole_witnesses(&self, leader: LeaderId) -> Vec<NodeKey> {
+        self.engine.sole_witnesses(leader)
+    }
+
     /// Returns a receiver with the current leadership, which is notified of each change. Its sender is closed when the
     /// group stops.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {

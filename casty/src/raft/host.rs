@@ -13,7 +13,8 @@ use tokio::sync::watch;
 use super::engine::{Engine, Mesh};
 use super::meters::Meters;
 use super::{
-    Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention, elections,
+    Birth, Freezing, Group, Hold, LeaderId, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention,
+    elections,
 };
 use crate::base::{GroupId, NodeKey, SharedSort, StableMap, spawn_boxed_on};
 use crate::storage::{LogPosition, LogStore, MemoryBudget, Vote, durably};
@@ -124,6 +125,11 @@ impl Host {
     /// Returns an open group.
     pub fn group(&self, id: GroupId) -> Option<Arc<Group>> {
         self.groups.lock().get(&id).cloned()
+    }
+
+    /// Returns whether this node has an intact replica of a group, and its latest vote is for `leader`.
+    pub(crate) fn follows(&self, id: GroupId, leader: LeaderId) -> bool {
+        self.mesh.follows(id, leader)
     }
 
     /// Returns whether a group is open, or has been since this host was created.

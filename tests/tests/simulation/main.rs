@@ -14,6 +14,7 @@ mod mirrors;
 mod mixed;
 mod porcupine;
 mod program;
+mod reads;
 mod reminders;
 mod remote;
 mod restarts;

@@ -25,7 +25,7 @@ use crate::entity::{EntityTypes, Router};
 use crate::ledger::{Action, Space, StoredMessage, StoredReminder, millis, unpack};
 use crate::ledger::{FlowOf, GroupView, NoTable, Refusal};
 use crate::ledger::{Rows, RunEvent, Skipped};
-use crate::raft::Group;
+use crate::raft::{Group, LeaderId};
 use crate::state::{NewEntries, maps_in, narrow};
 
 /// The node, as the core of one epoch sees it.
@@ -90,6 +90,10 @@ impl Surroundings for OnNode {
             able.retain(|node| roster.caught_up.contains(node));
         }
         able
+    }
+
+    fn sole_witnesses(&self) -> Vec<NodeKey> {
+        self.parts.group.sole_witnesses(LeaderId { term: self.term, node: self.parts.me })
     }
 
     fn message_of(&self, reminder: &RowName) -> Option<StoredMessage> {

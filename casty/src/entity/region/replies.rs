@@ -218,7 +218,14 @@ mod tests {
 
     fn read_that_sends(origin: NodeKey, bytes: usize, sends: Vec<crate::actor::scope::Held>) -> Report {
         let cause = Cause::Request(RequestId { session: SessionId { origin, entity_type: 1, shard: 0 }, sequence: 0 });
-        Report::Handled(Handled { cause, write: None, reply: Reply::Value(vec![0; bytes]), sends, is_guarded: false })
+        Report::Handled(Handled {
+            cause,
+            write: None,
+            reply: Reply::Value(vec![0; bytes]),
+            sends,
+            is_guarded: false,
+            is_repeatable: true,
+        })
     }
 
     #[test]

@@ -182,6 +182,7 @@ impl Task {
         {
             self.open(leader);
             self.input(now, Input::Hold(self.holds > 0));
+            self.input(now, Input::Drain(!matches!(self.course, Course::Running)));
             // A split can create a region after its stopping node has paused all that it had.
             let leaving = self.router.is_closing().then_some(Leaving::Stop).or(self.pauses.last().copied());
             self.input(now, leaving.map_or(Input::StartSingletons, Input::Pause));
@@ -424,8 +425,15 @@ impl Task {
                     self.input(now, Input::Hold(false));
                 }
             }
-            Signal::Steer(course, reached) => self.steer(course, Some(reached)),
+            Signal::Steer(course, reached) => {
+                // A node that stops without a successor changes no vote, and may have no majority to wait for.
+                if matches!(course, Course::HandingOver) {
+                    self.input(now, Input::Drain(true));
+                }
+                self.steer(course, Some(reached));
+            }
             Signal::Continue(_turn) => {
+                self.input(now, Input::Drain(false));
                 self.steer(Course::Running, None);
                 self.region.gate.open();
             }
@@ -481,15 +489,17 @@ impl Task {
                 Input::Saved(cell, saved.unwrap_or_else(|_| Err(SaveError::Unknown(location.panicked()))))
             });
         }
-        if let Some(leader) = self.ready.confirm.take() {
+        if let Some(number) = self.ready.confirm.take()
+            && let Some(leader) = self.open.as_ref().map(OpenRegion::leader)
+        {
             let group = self.parts.group.clone();
             self.region.input_after(self.epoch, async move {
-                let leads = group.confirm(leader).await.is_ok();
+                let leads = group.still_leads(leader).await;
                 if !leads {
                     // If this node no longer leads, its leadership ends soon, and the region closes.
                     sleep(RETRY_AFTER).await;
                 }
-                Input::Confirmed(leads)
+                Input::Confirmed(number, leads)
             });
         }
         if let Some(batch) = self.ready.removals_after.take() {

@@ -31,7 +31,7 @@ impl Arrivals {
 
 /// Returns whether the region waits for a confirmation of this answer.
 pub(super) fn needs_confirmation(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Value(reply) if reply.len() >= LARGE_REPLY_BYTES)
+    matches!(outcome, Outcome::Value(value) | Outcome::Unconfirmed { value, .. } if value.len() >= LARGE_REPLY_BYTES)
 }
 
 /// Tells a region that this router confirms each large reply. Returns `false` if the message did not leave.

@@ -102,6 +102,8 @@ impl ClientCalls {
         let failure = match outcome {
             Outcome::Value(_) => None,
             Outcome::Failed => Some(FailureKind::Panicked),
+            // Only nodes get such a reply.
+            Outcome::Unconfirmed { .. } => return,
             // The client ignores the refusal of an earlier leader, and waits for the present one.
             _ if self.open.get(&key).is_none_or(|open| open.counter != counter) => return,
             Outcome::Full => Some(FailureKind::Overloaded),
@@ -157,6 +159,7 @@ mod tests {
             access: Access::Write,
             body: Vec::new().into(),
             lineage: Default::default(),
+            offers_witness: false,
         });
         calls.see_request(CLIENT, RegionMessage { group: GroupId(1), session: SESSION, counter, what }, Instant::now());
     }

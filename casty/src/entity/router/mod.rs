@@ -36,11 +36,12 @@ use self::sender::FrameSender;
 use super::api::subscribe::Feeds;
 use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
-use super::protocol::{Announcement, Leading, RegionMessage, RouterMessage};
+use super::protocol::{Announcement, Leading, Outcome, RegionMessage, RouterMessage};
 use super::tracer::record_failure;
 use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
 use crate::base::{Buckets, EntityId, GroupId, Home, NodeKey, stable_hash_parts};
+use crate::raft::LeaderId;
 
 /// How often the router checks deadlines and silent leaders while requests are in flight.
 const TICK: Duration = Duration::from_millis(10);
@@ -344,6 +345,20 @@ impl Router {
             let before = queue.leader();
             for message in messages {
                 match message {
+                    RouterMessage::Answer {
+                        session,
+                        sequence,
+                        outcome: ref outcome @ Outcome::Unconfirmed { term, .. },
+                        ..
+                    } => {
+                        queue.reject_reply(
+                            session,
+                            sequence,
+                            LeaderId { term, node: from },
+                            needs_confirmation(outcome),
+                        );
+                        self.busy.notify_one();
+                    }
                     RouterMessage::Answer { session, counter, sequence, outcome } => {
                         if from != self.me && needs_confirmation(&outcome) {
                             arrived.push((session, sequence));

@@ -7,7 +7,9 @@ use super::*;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
 use crate::base::RequestId;
-use crate::entity::protocol::{Call, NO_REQUEST, Outcome, Request, decode_to_region};
+use crate::entity::protocol::{
+    ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, Request, confirm_replies, decode_to_region,
+};
 use crate::ledger::Refusal;
 use crate::net::wire::Kind;
 use crate::raft::LeaderId;
@@ -15,19 +17,29 @@ use crate::raft::LeaderId;
 const ME: NodeKey = NodeKey(9);
 const GROUP: GroupId = GroupId(1);
 
-/// Records the nodes to which requests were sent, and the id and the counter of each request.
+/// Records the nodes to which requests were sent, the id and the counter of each request, and the frames of reads in a short form.
 #[derive(Default)]
-struct SentRequests(Mutex<Vec<NodeKey>>, Mutex<Vec<(RequestId, u64)>>);
+struct SentRequests(Mutex<Vec<NodeKey>>, Mutex<Vec<(RequestId, u64)>>, Mutex<Vec<&'static str>>);
 
 impl FrameTransport for SentRequests {
     fn post(&self, to: NodeKey, _: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
         let mut frame = Vec::new();
         encode(&mut frame);
         let RegionMessage { session, counter, what, .. } = decode_to_region(&frame.into()).unwrap();
+        match what {
+            Call::Request(Request { offers_witness: true, .. }) => self.2.lock().push("read with witness"),
+            Call::Request(Request { access: Access::Read, .. }) => self.2.lock().push("read"),
+            Call::Skip { sequence } if counter == ARRIVED && sequence != NO_REQUEST => self.2.lock().push("arrived"),
+            _ => {}
+        }
         if let Call::Request(Request { sequence, .. }) = what {
             self.0.lock().push(to);
             self.1.lock().push((RequestId { session, sequence }, counter));
         }
+        true
+    }
+
+    fn can_witness(&self, _: GroupId, _: LeaderId) -> bool {
         true
     }
 
@@ -81,8 +93,12 @@ impl TestRouter {
     }
 
     fn ask(&self) -> Arc<CallResult> {
+        self.call(Access::Write)
+    }
+
+    fn call(&self, access: Access) -> Arc<CallResult> {
         let (end, deadline) = (Arc::new(CallResult::default()), Instant::now() + TIMEOUT);
-        let (entity, access, body) = ("a".into(), Access::Write, Vec::new().into());
+        let (entity, body) = ("a".into(), Vec::new().into());
         let reply: Option<Arc<dyn ReplySlot>> = Some(end.clone());
         let request = NewRequest {
             open: None,
@@ -306,4 +322,41 @@ async fn the_next_gateway_of_a_client_may_announce_a_lower_term() {
     let _end = test.ask();
     test.leads(2, true);
     assert_eq!(test.sent_to(), [2]);
+}
+
+/// Answers the last request with an unconfirmed reply of the leader of term 1. Returns whether a request is still in flight.
+fn reply_unconfirmed(test: &TestRouter, bytes: usize, followed_term: u64) -> bool {
+    let (RequestId { session, sequence }, counter) = test.last_sent();
+    let outcome = Outcome::Unconfirmed { term: 1, value: vec![0; bytes].into() };
+    let mut messages = vec![RouterMessage::Answer { session, counter, sequence, outcome }];
+    confirm_replies(&mut messages, &|term| term == followed_term);
+    test.router.receive(NodeKey(1), GROUP, messages);
+    test.router.tick()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unconfirmed_reply_ends_its_read_only_if_this_node_follows_its_term() {
+    for (bytes, followed_term, is_repeated, frames) in [
+        (1, 1, false, &["read with witness"][..]),
+        (1, 2, true, &["read with witness", "read"]),
+        (LARGE_REPLY_BYTES, 1, false, &["read with witness", "arrived"]),
+        (LARGE_REPLY_BYTES, 2, true, &["read with witness", "arrived", "read"]),
+    ] {
+        let test = TestRouter::new();
+        test.leads(1, true);
+        let read = test.call(Access::Read);
+        assert_eq!(reply_unconfirmed(&test, bytes, followed_term), is_repeated);
+        assert_eq!(*test.nodes.2.lock(), frames);
+        assert_eq!(*read.0.lock(), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejected_reply_of_an_earlier_leader_repeats_nothing_at_the_next_one() {
+    let test = TestRouter::new();
+    test.leads(1, true);
+    test.call(Access::Read);
+    test.leads(2, true);
+    assert!(reply_unconfirmed(&test, 1, 2));
+    assert_eq!(test.sent_to(), [1, 2]);
 }

@@ -24,7 +24,7 @@ use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, spawn_boxed, stable_hash_parts};
-use crate::raft::{DataSent, Links, RaftSettings, Retention};
+use crate::raft::{DataSent, LeaderId, Links, RaftSettings, Retention};
 use crate::storage::{LogStore, MemoryBudget};
 
 /// The largest number of peer requests that are served at the same time, over all groups. Further requests are refused,
@@ -197,6 +197,11 @@ impl Mesh {
 
     pub(super) fn open_group(&self, group: GroupId) -> Option<OpenGroup> {
         self.groups.read().get(&group).cloned()
+    }
+
+    /// Returns whether this node has a replica of a group, and its latest vote is for `leader`.
+    pub(in crate::raft) fn follows(&self, group: GroupId, leader: LeaderId) -> bool {
+        self.groups.read().get(&group).is_some_and(|open_group| open_group.follows(leader))
     }
 
     pub(super) fn peer(&self, key: NodeKey) -> Arc<Peer> {

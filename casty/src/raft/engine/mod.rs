@@ -191,7 +191,12 @@ impl Engine {
 
     /// Does the same as [`confirm`](Self::confirm). If the log is quiet, it takes fewer frames, and does not renew the leader's lease.
     pub(super) async fn confirm_read(&self, leader: LeaderId, patience: Duration) -> bool {
-        leader.node == self.me && (self.is_witnessed(leader).await || self.confirm(leader, patience).await)
+        (self.has_applied_its_log() && self.is_witnessed(leader).await) || self.confirm(leader, patience).await
+    }
+
+    /// Returns whether a majority still follows `leader`, without waiting for the entries that are under way.
+    pub(super) async fn confirm_votes(&self, leader: LeaderId, patience: Duration) -> bool {
+        self.is_witnessed(leader).await || self.confirm(leader, patience).await
     }
 
     /// Stands for election, after a pre-vote. Does nothing while the log lacks entries that this node had earlier.

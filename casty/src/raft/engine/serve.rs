@@ -57,7 +57,7 @@ impl Mesh {
             Frame::Gone { session } => drop(self.peer(from).lock().sessions.remove(&session)),
             // Reads wait for this answer, so it takes no task.
             Frame::Ask { id, request: Request::Follows { term } } => {
-                let follows = self.open_group(group).is_some_and(|open| open.follows(LeaderId { term, node: from }));
+                let follows = self.follows(group, LeaderId { term, node: from });
                 let response = if follows { Response::Done } else { Response::Refused };
                 self.send(from, group, Frame::Answer { id, response });
             }

@@ -2,6 +2,8 @@
 //!
 //! A later leader needs the votes of a majority, and a voter saves its vote before it sends it. So if a majority still votes for this
 //! leader after a read has begun, no later leader has committed anything before the read. Times only decide which voters are asked.
+//! The node of a caller can also check its own vote when the reply arrives, which saves the question. `docs/internals/reads.md` has
+//! the argument.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -34,10 +36,26 @@ impl OpenGroup {
 }
 
 impl Engine {
-    /// Returns `true` if this node has applied its whole log, and a majority still follows it. `false` leaves the question open.
+    /// Returns whether this node has applied its whole log, and with it everything that is committed.
+    ///
+    /// The library publishes its commit index too late to be used instead.
+    pub(super) fn has_applied_its_log(&self) -> bool {
+        let own = self.mesh.upgrade().and_then(|mesh| mesh.open_group(self.group));
+        let Some(Ok(bounds)) = own.map(|own| own.log.bounds()) else { return false };
+        self.core.raft.metrics().borrow_watched().last_applied.as_ref().map(position) >= bounds.last
+    }
+
+    /// Returns the other voters of which each is a majority together with this node, if this node still votes for `leader`.
+    pub(in crate::raft) fn sole_witnesses(&self, leader: LeaderId) -> Vec<NodeKey> {
+        let sets = self.mesh.upgrade().and_then(|mesh| self.current_voters(&mesh, leader)).unwrap_or_default();
+        let voters = sets.first().into_iter().flatten().copied();
+        voters.filter(|voter| *voter != self.me && self.is_majority_with(&[*voter], &sets)).collect()
+    }
+
+    /// Returns `true` if a majority still follows this node. `false` leaves the question open.
     pub(super) async fn is_witnessed(&self, leader: LeaderId) -> bool {
         let Some(mesh) = self.mesh.upgrade() else { return false };
-        let Some(sets) = self.settled_voters(&mesh, leader) else { return false };
+        let Some(sets) = self.current_voters(&mesh, leader) else { return false };
         let chosen = self.witnesses.0.lock().clone();
         let Some((voters, until)) = chosen.filter(|(_, until)| Instant::now() < *until) else {
             return self.ask_all_voters(&mesh, leader, &sets).await;
@@ -72,17 +90,19 @@ impl Engine {
         is_confirmed
     }
 
-    /// Returns the sets of voters, if this node votes for `leader` and has applied its whole log, with an entry of that term.
-    ///
-    /// Then it has applied everything that is committed. The library publishes its commit index too late to be used instead.
-    fn settled_voters(&self, mesh: &Mesh, leader: LeaderId) -> Option<Vec<BTreeSet<NodeKey>>> {
+    /// Returns the sets of voters at the end of the log, if this node votes for `leader` and has applied an entry of that term.
+    fn current_voters(&self, mesh: &Mesh, leader: LeaderId) -> Option<Vec<BTreeSet<NodeKey>>> {
         let own = mesh.open_group(self.group).filter(|own| own.follows(leader) && !self.is_closed())?;
-        let last = own.log.bounds().ok()?.last.filter(|last| last.term == leader.term)?;
+        let last = own.log.bounds().ok()?.last?;
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
-        if metrics.last_applied.as_ref().map(position) < Some(last) || !metrics.state.is_leader() {
+        let is_established = metrics.last_applied.as_ref().is_some_and(|applied| position(applied).term == leader.term);
+        // The library publishes its state a moment after it has appended an entry, and that entry may change the voters.
+        let is_current = metrics.last_log_index >= Some(last.index);
+        if leader.node != self.me || !metrics.state.is_leader() || !is_established || !is_current {
             return None;
         }
+
         let keys = |set: &BTreeSet<u64>| set.iter().copied().map(NodeKey).collect();
         Some(metrics.membership_config.get_joint_config().iter().map(keys).collect())
     }
@@ -102,12 +122,15 @@ impl Engine {
         };
         let mut answers: FuturesUnordered<_> = voters.into_iter().map(ask).collect();
         let mut following = Vec::new();
-        loop {
-            let follows = |voter: &&NodeKey| **voter == self.me || following.contains(*voter);
-            if sets.iter().all(|set| set.iter().filter(follows).count() * 2 > set.len()) {
-                return Some(following);
-            }
+        while !self.is_majority_with(&following, sets) {
             following.extend(answers.next().await?);
         }
+        Some(following)
+    }
+
+    /// Returns whether this node and `others` are a majority of each set.
+    fn is_majority_with(&self, others: &[NodeKey], sets: &[BTreeSet<NodeKey>]) -> bool {
+        let counts = |voter: &&NodeKey| **voter == self.me || others.contains(*voter);
+        sets.iter().all(|set| set.iter().filter(counts).count() * 2 > set.len())
     }
 }

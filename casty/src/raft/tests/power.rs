@@ -238,3 +238,16 @@ async fn two_voters_continue_after_a_transfer_to_one_that_has_lost_entries() {
     cluster.write(leader, 10..11).await;
     cluster.shutdown().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_lost_acknowledged_entries_is_no_witness_until_it_has_them_again() {
+    let (mut cluster, leader, [first, _]) = written().await;
+    let (_, id) = cluster.leader_among(&[leader]).await;
+    lose_power(&mut cluster, first, 5).await;
+    assert!(!cluster.nodes[first].host.follows(GROUP, id));
+
+    cluster.rejoin(first);
+    cluster.nodes[first].record.reached(10).await;
+    assert!(cluster.nodes[first].host.follows(GROUP, id));
+    cluster.shutdown().await;
+}

@@ -203,7 +203,7 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
     let caller = Caller { entity: "bob".into(), request: RequestId { session: session(), sequence: 7 } };
     let request = |callers, context, is_send| {
         let (entity, access, body) = ("alice".into(), Access::Write, body.clone());
-        Call::Request(Request {
+        Request {
             sequence: 5,
             floor: 4,
             entity,
@@ -211,8 +211,11 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
             access,
             body,
             lineage: Lineage::new(callers, context, None).sent(is_send),
-        })
+            offers_witness: false,
+        }
     };
+    let witnessed = Request { access: Access::Read, offers_witness: true, ..request(None, CallContext::NONE, false) };
+    let request = |callers, context, is_send| Call::Request(request(callers, context, is_send));
     let calls = [
         Call::Open { leader: leader(), epoch: 2, first: 5, fresh: 6 },
         request(None, CallContext::NONE, false),
@@ -221,6 +224,7 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
         request(Some([caller].into()), samples::context().called_by(""), false),
         request(None, samples::context(), false),
         request(None, CallContext::NONE, true),
+        Call::Request(witnessed),
         Call::InUse { leader: leader(), epoch: 2, sessions: vec![(2, 3)] },
     ];
     let encoded = |what| {
@@ -250,6 +254,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         router_frame(GroupId(7), &messages),
         router_frame(GroupId(7), &[]),
         router_frame(GroupId(7), &blocked),
+        router_frame(GroupId(7), &[answer((5, Outcome::Unconfirmed { term: 4, value: b"reply".to_vec().into() }))]),
         router_frame(GroupId(7), &[RouterMessage::Changed { feed: 300 }]),
         router_frame(GroupId(7), &[RouterMessage::Ended { feed: 300, answer: b"answer"[..].into() }]),
     ]

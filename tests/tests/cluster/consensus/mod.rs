@@ -4,6 +4,7 @@ mod delays;
 mod elections;
 mod log;
 mod many_groups;
+mod reads;
 mod regions;
 mod round_trips;
 mod slow_links;

@@ -39,6 +39,8 @@ pub(super) struct Entry {
     pub(super) place: Place,
     /// Whether its caller no longer waits.
     pub(super) is_given_up: bool,
+    /// Whether its router takes an unconfirmed reply.
+    pub(super) offers_witness: bool,
     /// In a [trace](crate::entity::tracer): the span of the wait after the handler, and the span of the request.
     pub(super) spans: Option<Box<(Span, Span)>>,
 }
@@ -106,7 +108,10 @@ impl Intake {
 
     /// Opens the request with this sequence. `tag` is the tag of the message.
     pub(super) fn started(&mut self, sequence: u64, tag: u32) {
-        self.pending.insert(sequence, Entry { tag, place: Place::Admission, is_given_up: false, spans: None });
+        self.pending.insert(
+            sequence,
+            Entry { tag, place: Place::Admission, is_given_up: false, offers_witness: false, spans: None },
+        );
     }
 
     /// Returns the entry of an open request.

@@ -46,7 +46,7 @@ pub(super) use self::sends::HeldSends;
 use self::sessions::{Admitted, Sessions};
 use self::starts::{NoCell, Starts, Wanted};
 pub(crate) use self::types::Leaving;
-use self::types::{Accepted, Answer, Change, Completion, Location, NO_CELL, Place};
+use self::types::{Accepted, Answer, Change, Completion, Location, Place};
 pub(super) use self::types::{
     CellKey, Input, Loaded, Opening, Outbox, Ready, Requests, Save, Started, Starting, Surroundings,
 };
@@ -195,10 +195,10 @@ impl OpenRegion {
             Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
             Input::Scanned(id, outcome) => {
                 self.scans.end(id);
-                self.confirm(id, outcome, 0);
+                self.confirm_read(id, outcome);
             }
-            Input::Confirmed(leads) => {
-                for read in self.reads.ended(leads, self.log.committed()) {
+            Input::Confirmed(number, leads) => {
+                for read in self.reads.ended(number, leads, self.log.committed()) {
                     self.complete(now, read, ready);
                 }
             }
@@ -207,6 +207,7 @@ impl OpenRegion {
             Input::Expire(origin) => self.sessions.expire(origin),
             Input::Hold(true) => _ = self.held.get_or_insert_default(),
             Input::Hold(false) => self.held.take().into_iter().flatten().for_each(|it| self.handle(now, it, ready)),
+            Input::Drain(is_draining) => self.reads.set_draining(is_draining, self.log.proposed()),
             // A pause already ends all of them.
             Input::ThinOut if self.starts.leaving.is_some() => {}
             Input::ThinOut => self.cells.thin_out(now),
@@ -247,6 +248,13 @@ impl OpenRegion {
                 None => {}
             }
         }
+        if self.reads.has_offers() {
+            // This node checks its own vote after the handlers.
+            let witnesses = self.starts.node.sole_witnesses();
+            for read in self.reads.leave_to(&witnesses, self.leader().term, self.log.committed()) {
+                self.complete(now, read, ready);
+            }
+        }
         self.start_loads(now, ready);
         self.cells.endings().end_turn(ready);
     }
@@ -284,9 +292,10 @@ impl OpenRegion {
 
     /// Lists the next proposal and the next read index.
     pub(super) fn begin(&mut self, can_propose: bool, ready: &mut Ready) {
-        ready.confirm = self.reads.begin().then_some(self.starts.opening.leader);
+        let reads = self.reads.waiting();
+        ready.confirm = self.reads.begin();
         ready.proposal = if can_propose { self.log.next() } else { None };
-        let begun = ready.proposal.as_ref().map(Batch::len).max(ready.confirm.map(|_| self.reads.confirming()));
+        let begun = ready.proposal.as_ref().map(Batch::len).max(ready.confirm.map(|_| reads));
         self.is_sharing = begun.map_or(self.is_sharing, |results| results > 1);
     }
 
@@ -441,7 +450,7 @@ impl OpenRegion {
                 let entity = (session.entity_type, &request.entity);
                 match self.notes.watch(now, entity, awaited, session.origin, self.sessions.peer(*session), watch) {
                     // A deposed leader would not learn of changes.
-                    Some(true) => return self.confirm(id, reasons::flag(true), 0),
+                    Some(true) => return self.confirm_read(id, reasons::flag(true)),
                     Some(false) => reasons::flag(false),
                     None => Outcome::Full,
                 }
@@ -484,8 +493,13 @@ impl OpenRegion {
     /// Answers a request without a cell when a batch is committed and the leadership is confirmed.
     fn confirm(&mut self, id: RequestId, outcome: Outcome, batch: u64) {
         self.sessions.place(id, Place::Completion);
-        let answer = Some(Answer { id, outcome, sent_in: None });
-        self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, batch, self.log.proposed());
+        self.reads.push(Completion::without_cell(id, outcome), batch, self.log.proposed());
+    }
+
+    /// Does the same for a request that may run again, so that its caller can confirm the leadership.
+    fn confirm_read(&mut self, id: RequestId, outcome: Outcome) {
+        self.sessions.place(id, Place::Completion);
+        self.reads.push_for(self.sessions.witness(id), Completion::without_cell(id, outcome), 0, self.log.proposed());
     }
 
     /// Lists a scan for the task, unless its caller has given up, or its type has not reached this node yet.

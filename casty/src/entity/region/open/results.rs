@@ -51,7 +51,7 @@ impl Results<'_> {
         charge: Option<Charge>,
         out: &mut Outbox,
     ) -> Result<Option<EarlyAnswer>, BoxError> {
-        let Handled { cause, write, reply, sends, is_guarded } = handled;
+        let Handled { cause, write, reply, sends, is_guarded, is_repeatable } = handled;
         let is_write = write.is_some();
         let has_effects = is_write || !sends.is_empty();
         self.note_changes(now, cause, is_write, out);
@@ -99,6 +99,11 @@ impl Results<'_> {
             Some(write) => self.push_write(write, floor, is_external, completion)?,
             // The handler may have seen changes that are not safe yet. So a read waits for their save or their commit.
             None if is_external => self.external.push(None, completion)?,
+            // If the caller rejects the reply, the handler runs again.
+            None if is_repeatable && !has_effects && !is_guarded => {
+                let witness = cause.request().and_then(|id| self.sessions.witness(id));
+                self.reads.push_for(witness, completion, self.cell.last_batch(), self.log.proposed());
+            }
             None => self.reads.push(completion, self.cell.last_batch(), self.log.proposed()),
         }
         Ok(early_answer)

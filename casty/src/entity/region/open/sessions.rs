@@ -134,6 +134,9 @@ impl Sessions {
         }
         let request = request.filter(|_| matches!(verdict, Verdict::Run | Verdict::Recall))?;
         intake.started(request.sequence, request.tag);
+        if request.offers_witness {
+            intake.entry(request.sequence)?.offers_witness = true;
+        }
         if let Some(span) = request.lineage.span() {
             intake.entry(request.sequence)?.spans = Some(Box::new((Span::none(), span.clone())));
         }
@@ -371,7 +374,9 @@ impl Sessions {
         let RequestId { session, sequence } = id;
         let is_confirmed = || intake.peer != self.leader.node && self.confirming.contains(&session.origin);
         match &outcome {
-            Outcome::Value(reply) if reply.len() >= LARGE_REPLY_BYTES && is_confirmed() => {
+            Outcome::Value(reply) | Outcome::Unconfirmed { value: reply, .. }
+                if reply.len() >= LARGE_REPLY_BYTES && is_confirmed() =>
+            {
                 if !intake.tracks_reply(sequence) {
                     intake.track_reply(sequence, self.replies.charge(session.origin, reply.len()));
                 }
@@ -467,6 +472,12 @@ impl Sessions {
     /// Returns the peer that gets the answers of a session.
     pub(super) fn peer(&self, session: SessionId) -> NodeKey {
         self.intakes.get(&session).map_or(session.origin, |intake| intake.peer)
+    }
+
+    /// Returns the peer that gets the answer to an open request, if it has offered to confirm the leadership itself.
+    pub(super) fn witness(&self, id: RequestId) -> Option<NodeKey> {
+        let intake = self.intakes.get(&id.session)?;
+        intake.entries().get(id.sequence)?.offers_witness.then_some(intake.peer)
     }
 
     pub(super) fn is_open(&self, id: RequestId) -> bool {

@@ -2,7 +2,9 @@
 
 mod memory;
 mod played;
+mod reads;
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -29,6 +31,8 @@ struct Test {
     now: Instant,
     ready: Ready,
     proposed: Option<Batch>,
+    /// The confirmations that run, oldest first.
+    confirming: VecDeque<u64>,
     next: u64,
 }
 
@@ -64,7 +68,15 @@ impl Test {
         let cells = PlayedCells::default();
         let node = Node(kind, EntityTypes::new(Acknowledge::Quorum), cells.clone());
         let core = OpenRegion::new(opening, LeaderSearch::default(), Box::new(node));
-        let mut test = Self { core, cells, now: Instant::now(), ready: Ready::default(), proposed: None, next: 0 };
+        let mut test = Self {
+            core,
+            cells,
+            now: Instant::now(),
+            ready: Ready::default(),
+            proposed: None,
+            confirming: VecDeque::new(),
+            next: 0,
+        };
         test.frame(1, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 });
         test
     }
@@ -84,11 +96,15 @@ impl Test {
         self.core.end_turn(self.now, &mut self.ready);
         self.core.begin(self.proposed.is_none(), &mut self.ready);
         self.proposed = self.proposed.take().or(self.ready.proposal.take());
+        self.confirming.extend(self.ready.confirm);
         self.core.check(self.proposed.as_ref());
         let short = |message| match message {
             RouterMessage::Answer { sequence, outcome: Outcome::Value(_), .. } => format!("{sequence}"),
             RouterMessage::Answer { sequence, outcome: Outcome::Refused(_), .. } => format!("{sequence} refused"),
             RouterMessage::Answer { sequence, outcome: Outcome::Unknown(_), .. } => format!("{sequence} unknown"),
+            RouterMessage::Answer { sequence, outcome: Outcome::Unconfirmed { term, .. }, .. } => {
+                format!("{sequence} unconfirmed in {term}")
+            }
             RouterMessage::Reopen { .. } => "reopen".to_owned(),
             other => format!("{other:?}"),
         };
@@ -112,7 +128,16 @@ impl Test {
         self.next += 1;
         self.frame(
             1,
-            Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, lineage: callers.into() }),
+            Call::Request(Request {
+                sequence,
+                floor: 0,
+                entity,
+                tag: 1,
+                access,
+                body,
+                lineage: callers.into(),
+                offers_witness: false,
+            }),
         )
     }
 
@@ -136,7 +161,14 @@ impl Test {
         let sends: Vec<crate::actor::scope::Held> = vec![Box::new(|| Box::pin(async {}))];
         self.report(
             1,
-            Report::Handled(Handled { cause, write, reply: Reply::Value(Vec::new()), sends, is_guarded: false }),
+            Report::Handled(Handled {
+                cause,
+                write,
+                reply: Reply::Value(Vec::new()),
+                sends,
+                is_guarded: false,
+                is_repeatable: true,
+            }),
         )
     }
 
@@ -146,7 +178,8 @@ impl Test {
     }
 
     fn confirm(&mut self, leads: bool) -> Vec<String> {
-        self.input(Input::Confirmed(leads))
+        let oldest = self.confirming.pop_front().expect("a confirmation");
+        self.input(Input::Confirmed(oldest, leads))
     }
 
     /// Returns the numbers of the sends that were released since the last call.
@@ -216,14 +249,14 @@ fn a_read_waits_for_the_writes_that_it_saw_and_for_a_read_index_that_succeeds() 
         test.request();
         test.handled(0, Some(1));
         test.handled(1, None);
-        assert_eq!(test.ready.confirm, Some(LEADER));
+        assert_eq!(test.ready.confirm, Some(1));
         test
     };
 
     let mut test = read_during_a_commit();
     assert_eq!(test.commit(), ["0"], "the batch was proposed before the read, so it confirms nothing");
     assert_eq!(test.confirm(false), NOTHING);
-    assert_eq!(test.ready.confirm, Some(LEADER));
+    assert_eq!(test.ready.confirm, Some(2));
     assert_eq!(test.confirm(true), ["1"]);
 
     let mut test = read_during_a_commit();
@@ -253,7 +286,7 @@ fn a_later_batch_confirms_a_read_but_its_read_index_confirms_no_later_read() {
     assert_eq!(test.commit(), ["1", "0"]);
 
     test.handled(2, None);
-    assert_eq!((test.ready.confirm, test.confirm(true)), (None, Vec::new()));
+    assert_eq!((test.ready.confirm, test.confirm(true)), (Some(2), Vec::new()));
     assert_eq!(test.confirm(true), ["2"]);
 }
 
@@ -262,7 +295,16 @@ fn four_scans_run_at_a_time_without_a_cell_and_their_answers_wait_for_a_read_ind
     let (mut test, session) = (Test::new(Kind::Plain), SessionId { shard: crate::entity::SLOTS, ..SESSION });
     let request = |sequence| {
         let (entity, access, body) = ("".into(), Access::Read, Vec::new().into());
-        Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, lineage: Default::default() })
+        Call::Request(Request {
+            sequence,
+            floor: 0,
+            entity,
+            tag: 1,
+            access,
+            body,
+            lineage: Default::default(),
+            offers_witness: false,
+        })
     };
     let open = Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 };
     for what in [open].into_iter().chain((0..5).map(request)) {
@@ -281,7 +323,6 @@ fn a_read_never_shares_a_read_index_that_already_runs() {
     test.request();
     test.handled(0, None);
     test.handled(1, None);
-    assert_eq!(test.ready.confirm, None);
     assert_eq!([test.confirm(true), test.confirm(true)], [["0"], ["1"]]);
 }
 
@@ -467,7 +508,14 @@ fn a_committed_on_stop_is_not_cut_off_by_a_hold_that_begins_before_its_cell_is_g
     assert_eq!(test.core.pending_on_stops(), 1, "the hook is running");
 
     let write = Some(Write { version: 2, change: None, operations: Vec::new() });
-    let stop = Handled { cause: Cause::Stop, write, reply: Reply::None, sends: Vec::new(), is_guarded: false };
+    let stop = Handled {
+        cause: Cause::Stop,
+        write,
+        reply: Reply::None,
+        sends: Vec::new(),
+        is_guarded: false,
+        is_repeatable: true,
+    };
     test.report(1, Report::Handled(stop));
     test.input(Input::Hold(true));
     test.report(1, Report::Gone);
@@ -484,7 +532,14 @@ fn an_on_stop_without_effects_waits_for_nothing() {
     test.commit();
     test.input(Input::Pause(Leaving::HandOver));
 
-    let stop = Handled { cause: Cause::Stop, write: None, reply: Reply::None, sends: Vec::new(), is_guarded: false };
+    let stop = Handled {
+        cause: Cause::Stop,
+        write: None,
+        reply: Reply::None,
+        sends: Vec::new(),
+        is_guarded: false,
+        is_repeatable: true,
+    };
     test.report(1, Report::Handled(stop));
 
     assert_eq!(test.core.pending_on_stops(), 0);
@@ -516,7 +571,7 @@ fn a_guarded_request_and_its_repetition_wait_for_a_majority_although_the_type_an
     test.request();
     let guarded = |sequence, write| {
         let (cause, reply) = (Cause::Request(id(sequence)), Reply::Value(Vec::new()));
-        Report::Handled(Handled { cause, write, reply, sends: Vec::new(), is_guarded: true })
+        Report::Handled(Handled { cause, write, reply, sends: Vec::new(), is_guarded: true, is_repeatable: true })
     };
     let write =
         Write { version: 1, change: None, operations: vec![Operation::put(Space::Keys, "key", 0, "reply".into())] };

@@ -31,7 +31,7 @@ use crate::storage::EntityKey;
 pub(crate) type CellKey = u64;
 
 /// The key in the completion of a scan. No entity has it.
-pub(super) const NO_CELL: CellKey = 0;
+const NO_CELL: CellKey = 0;
 
 /// Messages to routers, by node.
 pub(crate) type Outbox = StableMap<NodeKey, Vec<RouterMessage>>;
@@ -76,6 +76,9 @@ pub(crate) trait Surroundings: Send {
 
     /// Returns those of them that have announced a program with what this node lacks, in order.
     fn able_voters(&self, entity_type: u32, lack: Lack) -> Vec<NodeKey>;
+
+    /// Returns the voters of which each is a majority together with this node, unless this node has voted for a later leader.
+    fn sole_witnesses(&self) -> Vec<NodeKey>;
 
     /// Returns the message that a reminder's handler takes.
     fn message_of(&self, reminder: &RowName) -> Option<StoredMessage>;
@@ -133,8 +136,8 @@ pub(crate) enum Input {
     Committed(Batch),
     Saved(CellKey, Result<(), SaveError>),
     Scanned(RequestId, Outcome),
-    /// Whether the read index has confirmed that this node leads.
-    Confirmed(bool),
+    /// Whether the confirmation with this number has shown that this node leads.
+    Confirmed(u64, bool),
     /// The link to a peer broke.
     PeerLost(NodeKey),
     /// These messages did not leave. Their routers ask for the answers again.
@@ -150,6 +153,8 @@ pub(crate) enum Input {
     Resume,
     /// Whether the reports of cells wait. Then nothing more is answered early, and the results that the core has become safe.
     Hold(bool),
+    /// Whether the region drains, because its group is about to move or split.
+    Drain(bool),
     /// Ask idle entities to leave memory.
     Passivate,
     /// The next round of unloading may begin.
@@ -186,8 +191,8 @@ pub(crate) struct Ready {
     pub(crate) proposal: Option<Batch>,
     /// Have the table drop the sessions that end with these requests. If that fails, they are listed again.
     pub(crate) ended_sessions: Vec<RequestId>,
-    /// Start a read index in this leadership.
-    pub(crate) confirm: Option<LeaderId>,
+    /// Start to confirm the leadership. The number returns in [`Input::Confirmed`].
+    pub(crate) confirm: Option<u64>,
     /// Hand the group to this node, which may be able to run an entity that this node cannot run.
     pub(crate) hand_over: Option<NodeKey>,
     /// Whether an entity with an `on_stop` has come closer to its end.
@@ -327,6 +332,14 @@ pub(super) struct Change<'a> {
 }
 
 impl Completion {
+    /// A completion that releases nothing.
+    pub(super) const EMPTY: Self = Self { cell: NO_CELL, version: None, answer: None, sends: None };
+
+    /// Returns the completion of a scan or an order.
+    pub(super) fn without_cell(id: RequestId, outcome: Outcome) -> Self {
+        Self { cell: NO_CELL, version: None, answer: Some(Answer { id, outcome, sent_in: None }), sends: None }
+    }
+
     pub(super) fn request(&self) -> Option<RequestId> {
         self.answer.as_ref().map(|answer| answer.id)
     }

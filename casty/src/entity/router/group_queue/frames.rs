@@ -2,6 +2,7 @@
 
 use tokio::time::Instant;
 
+use crate::actor::Access;
 use crate::base::{GroupId, SessionId};
 use crate::entity::protocol::{Call, Leading, RegionMessage, Request};
 use crate::entity::router::arrivals::announce_confirmations;
@@ -66,7 +67,11 @@ pub(super) fn send(
     let entity = pending.entity.clone();
     let body = pending.body.clone();
     let lineage = pending.lineage.clone();
-    let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage };
+    let is_asked_read = pending.access == Access::Read && pending.reply.is_some() && !lineage.is_send();
+    // A repeated read leaves the confirmation to the leader, because this node may have rejected its last reply.
+    let offers_witness = is_asked_read && pending.sent_to.is_none() && sender.transport.can_witness(group, to);
+    let request =
+        Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage, offers_witness };
     let sent = sender.send(to.node, way, RegionMessage { group, session, counter, what: Call::Request(request) });
     if sent && pending.sent_to.replace(to).is_some() {
         sender.meters.repeated(session.entity_type);

@@ -242,8 +242,26 @@ impl GroupQueue {
             Outcome::Full => Err(AskFailure::MailboxFull),
             Outcome::Refused(why) => Err(why.into()),
             Outcome::Unknown(reason) => Err(AskFailure::Unknown { reason }),
+            // The router passes these to `reject_reply`.
+            Outcome::Unconfirmed { .. } => return,
         };
         self.end(id, sequence, end, now, finished);
+    }
+
+    /// Drops the reply to a read, because this node no longer votes for the leader that sent it. The next tick repeats the read.
+    pub(super) fn reject_reply(&mut self, id: SessionId, sequence: u64, from: LeaderId, is_large: bool) {
+        if self.leader.is_some_and(|leading| leading.leader != from) {
+            // The read has already left for that leader, and opening its session again would repeat other requests.
+            return;
+        }
+
+        if is_large {
+            // The region ignores a repeated read while it believes that the reply is on its way.
+            self.arrivals.add(from.node, id, sequence);
+        }
+        if let Some(session) = self.sessions.get_mut(&id).filter(|session| session.awaits_reply(sequence)) {
+            session.open = None;
+        }
     }
 
     /// Confirms to the region that large replies have reached their callers.

@@ -43,8 +43,14 @@ impl Test {
     /// Ends the handler of a read. Its entity is idle after the next confirmation.
     fn read(&mut self, sequence: u64) {
         let cause = Cause::Request(id(sequence));
-        let handled =
-            Handled { cause, write: None, reply: Reply::Value(Vec::new()), sends: Vec::new(), is_guarded: false };
+        let handled = Handled {
+            cause,
+            write: None,
+            reply: Reply::Value(Vec::new()),
+            sends: Vec::new(),
+            is_guarded: false,
+            is_repeatable: true,
+        };
         self.report(sequence + 1, Report::Handled(handled));
     }
 

@@ -29,6 +29,8 @@ pub(super) enum Kind {
     InDatabase,
     Undeclared,
     Missing,
+    /// A plain type, in a group whose leader needs two other voters.
+    OfFiveVoters,
 }
 
 impl EntityType for Kind {
@@ -117,6 +119,10 @@ impl Surroundings for Node {
 
     fn able_voters(&self, _: u32, _: Lack) -> Vec<NodeKey> {
         Vec::new()
+    }
+
+    fn sole_witnesses(&self) -> Vec<NodeKey> {
+        if self.0 == Kind::OfFiveVoters { Vec::new() } else { vec![ROUTER] }
     }
 
     fn message_of(&self, _: &RowName) -> Option<crate::ledger::StoredMessage> {
