@@ -32,6 +32,8 @@ pub(super) struct Tables<'a> {
     rows: RowsTable<'a>,
     node: Table<'a, &'static str, &'static [u8]>,
     moments: &'a Moments,
+    /// The size of the rows that one step of a sweep looks at.
+    sweep_bytes: usize,
     /// Whether the file must be synced after this transaction, see [`must_sync`](Self::must_sync).
     must_sync: bool,
 }
@@ -48,6 +50,7 @@ impl<'a> Tables<'a> {
             rows: write.open_table(ROWS)?,
             node: write.open_table(NODE)?,
             moments,
+            sweep_bytes: SWEEP_BYTES,
             must_sync: false,
         })
     }
@@ -56,6 +59,10 @@ impl<'a> Tables<'a> {
     /// must be synced.
     pub(super) fn must_sync(&self) -> bool {
         self.must_sync
+    }
+
+    pub(super) fn set_sweep_bytes(&mut self, bytes: usize) {
+        self.sweep_bytes = bytes;
     }
 
     /// Adds the entries that were only in the journal.
@@ -153,7 +160,7 @@ impl<'a> Tables<'a> {
             Work::Sweep(generation) if self.moments.separation.is_copy(*generation) => {}
             Work::Sweep(generation) if !self.moments.may_remove(*generation) => {}
             Work::Sweep(generation) => {
-                let more = self.sweep_part(*generation, SWEEP_BYTES)?;
+                let more = self.sweep_part(*generation, self.sweep_bytes)?;
                 return Ok(more.then_some(Work::Sweep(*generation)).into_iter().collect());
             }
             Work::Separate(step) => self.separate(*step)?,

@@ -14,6 +14,7 @@ use super::frames::{self, FramePlace, JOURNAL};
 use super::free_space::Space;
 use super::journal_layout::JournalLayout;
 use super::lazy_journal::LazyJournal;
+use super::rows::SWEEP_BYTES;
 use super::synced_journal::{Backlog, JournalFolder, SyncedJournal};
 use super::tables;
 use super::unsynced::{self, LastRun, Marker};
@@ -282,6 +283,11 @@ impl StoreFile {
         }
     }
 
+    /// Returns the size of the rows that one transaction adds or sweeps. They are neighbours, so they fill few pages.
+    pub(super) fn rows_bytes(&self) -> usize {
+        SWEEP_BYTES.max(self.worthwhile_bytes() as usize / 2)
+    }
+
     /// Returns whether the journal has taken some work. An error is counted, and logged ever more rarely.
     pub(super) fn is_added(&self, added: io::Result<bool>) -> bool {
         added.unwrap_or_else(|error| {
@@ -384,6 +390,7 @@ impl StoreFile {
         self.guarded(|database| {
             let write = database.begin_write()?;
             let mut tables = Tables::open(&write, self.moments())?;
+            tables.set_sweep_bytes(self.rows_bytes());
             let follow_up = change(&mut tables)?;
             let must_sync = tables.must_sync();
             drop(tables);

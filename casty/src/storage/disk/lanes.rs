@@ -101,9 +101,9 @@ impl Lanes {
         (batch.urgent || batch.bulk.is_some()).then_some(batch)
     }
 
-    /// Lets a transaction take more rows, because a large file makes each one expensive. They arrive in order, so they fill few pages.
-    pub(super) fn set_worthwhile_bytes(&mut self, bytes: u64) {
-        self.rows_bytes = BULK_BYTES.max(bytes / 2);
+    /// Sets after how many bytes a transaction takes no more rows.
+    pub(super) fn set_rows_bytes(&mut self, bytes: usize) {
+        self.rows_bytes = bytes as u64;
     }
 
     /// Takes all entries and votes, to write them during the transaction of a batch.

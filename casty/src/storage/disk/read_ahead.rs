@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::file::StoreFile;
-use super::rows::{self, Generation, ROWS, SWEEP_BYTES};
+use super::rows::{self, Generation, ROWS};
 use super::separation::SeparationStep;
 use super::state::Changes;
 use super::tables::{NODE, sweep_key};
@@ -46,7 +46,7 @@ impl ReadAhead {
                 Box::new(move |reader| reader.read_changed(generation, &layers))
             }
             &Work::Sweep(generation) if file.read_pace.is_slow() => {
-                Box::new(move |reader| reader.read_swept(generation, SWEEP_BYTES))
+                Box::new(move |reader| reader.read_swept(generation, reader.file.rows_bytes()))
             }
             &Work::Separate(SeparationStep::Sweep(generation, bytes)) if file.read_pace.is_slow() => {
                 Box::new(move |reader| reader.read_swept(generation, bytes))

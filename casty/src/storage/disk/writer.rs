@@ -694,7 +694,7 @@ impl WriterLoop {
     fn end(&mut self, batch: Batch, took: Duration, mut follow_up: Vec<Work>) {
         self.pace.end();
         self.drain();
-        self.lanes.set_worthwhile_bytes(self.file.worthwhile_bytes());
+        self.lanes.set_rows_bytes(self.file.rows_bytes());
         if self.queue.is_closed() {
             // All follow-up work is sweeps, and one can take minutes.
             follow_up.truncate(CLOSING_SWEEPS_MAX.saturating_sub(self.closing_sweeps));

@@ -15,11 +15,11 @@ use super::super::tables::read_epoch;
 use super::super::unsynced::LastRun;
 use super::super::work::Work;
 use super::disk::FaultyDisk;
-use super::rows::{put, save, save_durably, saved};
+use super::rows::{key, put, save, save_durably, saved};
 use super::{GROUP, at, identity};
 use crate::base::Level;
 use crate::storage::suite::durable;
-use crate::storage::{DiskStores, LogEntry, LogPosition, LogStore, MemoryBudget, Payload, Stores, Vote};
+use crate::storage::{DiskStores, LogEntry, LogPosition, LogStore, MemoryBudget, Payload, RowBatch, Stores, Vote};
 
 const VOTE: Vote = Vote { term: 1, node: 1, committed: true };
 
@@ -192,6 +192,25 @@ fn a_large_file_has_fewer_transactions_for_the_same_entries() {
     });
     assert_eq!((small.1, large.1), (2, 32));
     assert!(large.0 * 4 < small.0, "{} transactions in the large file, and {} in the small one", large.0, small.0);
+}
+
+#[test]
+fn a_large_file_sweeps_more_rows_in_one_transaction() {
+    let is_swept_at_once = |file_bytes| {
+        let folder = tempfile::tempdir().unwrap();
+        pretend_size(folder.path(), file_bytes);
+        let stores = open_with_room(&FaultyDisk::default(), folder.path());
+        let generation = stores.writer.new_generation(GROUP);
+        let mut rows = RowBatch::builder();
+        for number in 0..20 {
+            rows.push(&key(number), &[0; 100_000]).unwrap();
+        }
+
+        let file = stores.writer.file().unwrap();
+        let follow_up = file.write([Work::Stage(generation, rows.build()), Work::Sweep(generation)].iter()).unwrap();
+        follow_up.is_empty()
+    };
+    assert_eq!([100 << 20, 10 << 30].map(is_swept_at_once), [false, true]);
 }
 
 #[test]
