@@ -376,7 +376,10 @@ mod tests {
             scan.finish().rows.len()
         };
         assert!(first_page() < 20);
-        assert_eq!((0..5).map(|_| first_page()).last(), Some(20));
+        for _ in 0..4 {
+            first_page();
+        }
+        assert_eq!(first_page(), 20);
     }
 
     #[test]
