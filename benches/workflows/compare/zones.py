@@ -32,10 +32,11 @@ SLOW_RATE = 100
 # The most calls under way. PostgreSQL has a connection for each.
 CALLERS = 64
 WRITES = Load("write", CALLERS, rate=1000)
+READS = replace(WRITES, work="read")
 # Each load, and the length of its rounds as a multiple of `--seconds`.
 LOADS = {
     "writes, 1,000/s": (WRITES, 4),
-    "reads, 1,000/s": (replace(WRITES, work="read"), 2),
+    "reads, 1,000/s": (READS, 2),
     "one key, 100/s": (replace(WRITES, targets=1, rate=100), 4),
     # PostgreSQL needs about ten times as long to answer these.
     "one key, 1,000/s": (replace(WRITES, targets=1), 1),
@@ -69,7 +70,22 @@ def report_calls(options: Options) -> None:
         tables.show_times("Median milliseconds", columns, casty)
         costs = tables.rows_of(columns, lambda figures: tables.number(figures.processor_ms))
         tables.show("Processor milliseconds of a call", list(columns), costs)
+        _report_reads_of_nodes(options, casty, systems[-1])
         print(f"Groups of casty at the end: {casty.groups()}.\n")
+
+
+def _report_reads_of_nodes(options: Options, casty: Casty, peer: System) -> None:
+    """Lets the program of each node read, instead of the client."""
+    client = casty.callers
+    columns = {}
+    for number, node in enumerate(casty.nodes):
+        casty.callers = node
+        role = "leads" if ask(node, "groups")["led"] else "follows"
+        columns[f"node {number}, which {role}"] = rounds.measure(
+            [casty, peer], READS, options.rounds, 2 * options.seconds
+        )
+    casty.callers = client
+    tables.show_times("Median milliseconds of 1,000 reads/s by a node's own program", columns, casty)
 
 
 def report_slowest(options: Options) -> None:

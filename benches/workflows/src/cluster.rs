@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use casty::GroupId;
 use casty::cluster::{Client, ClientConfig};
 use casty::prelude::*;
 
@@ -41,12 +42,14 @@ pub async fn connect(addresses: &str) -> Result<Client, BoxError> {
     Ok(Client::connect(config.connect_timeout(PATIENCE).ask_timeout(PATIENCE)).await?)
 }
 
-/// Returns the number of a node's data groups, and that of all its log entries, as JSON.
+/// Returns the number of a node's data groups, of those that it leads, and of all its log entries, as JSON.
 pub fn describe_groups(node: &Node) -> String {
     let groups = node.groups();
     let entries: u64 = groups.iter().filter_map(|(_, status)| status.last_index).sum();
+    let is_led = |(group, leader): &(GroupId, _)| *group != GroupId::META && *leader == Some(node.id());
+    let led = node.leaders().into_iter().filter(is_led).count();
     // One of them is the meta group.
-    format!(r#"{{"groups":{},"entries":{entries}}}"#, groups.len() - 1)
+    format!(r#"{{"groups":{},"led":{led},"entries":{entries}}}"#, groups.len() - 1)
 }
 
 /// The entity types, as a node or a client sees them.
