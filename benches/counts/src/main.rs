@@ -7,6 +7,7 @@
 //! - `cargo run --release -- cold` prints the counts of writes to entities that are only on the disk.
 //! - `cargo run --release -- disk [GROUPS]` writes 5 GB into maps, and prints the memory of the node.
 //! - `cargo run --release -- restart [GROUPS]` kills a node with 500 MB and with 5 GB, and fails if its start reads too much.
+//! - `cargo run --release -- size [MEGABYTES..]` prints the costs of stores with 100 MB, 1 GB and 10 GB, and fails if one outgrows its data.
 //! - `cargo run --release -- appends` prints the times of appends to maps on disks.
 //! - `cargo run --release -- import` prints the processor time of an import.
 //! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
@@ -32,6 +33,7 @@ mod probe;
 mod queries;
 mod reminders;
 mod restart;
+mod size;
 mod store;
 
 use std::env;
@@ -40,7 +42,7 @@ use casty::prelude::BoxError;
 
 const USAGE: &str = "give no argument for the counts, `appends`, `archive`, `cold`, `data`, `disk [GROUPS]`, `import`, \
     `flows`, `growth`, `listing`, `mirror`, \
-    `mirror-copy DATABASE`, `mirror-lag DATABASE`, `mirror-queries DATABASE`, `reminders` or `restart [GROUPS]`";
+    `mirror-copy DATABASE`, `mirror-lag DATABASE`, `mirror-queries DATABASE`, `reminders`, `restart [GROUPS]` or `size [MEGABYTES..]`";
 
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -63,6 +65,10 @@ fn main() -> Result<(), BoxError> {
         ["reminders"] => reminders::report(),
         ["restart"] => restart::report(1),
         ["restart", groups] => restart::report(groups.parse()?),
+        ["size"] => size::report(&size::SIZES),
+        ["size", ref sizes @ ..] => size::report(sizes),
+        [size::FILL, megabytes, folder] => size::fill(megabytes.parse()?, folder.as_ref()),
+        [size::MEASURE, megabytes, folder] => size::measure(megabytes.parse()?, folder.as_ref()),
         [restart::FILL, groups, megabytes, folder] => {
             restart::fill(groups.parse()?, megabytes.parse()?, folder.as_ref())
         }
