@@ -35,8 +35,6 @@ pub(super) struct Lanes {
     urgent: VecDeque<Queued>,
     /// The next lane to serve is first.
     bulk: [BulkLane; 2],
-    /// The size in bytes after which a transaction takes no more rows.
-    rows_bytes: u64,
 }
 
 /// A lane for work that takes long.
@@ -80,8 +78,9 @@ impl Lanes {
         }
     }
 
-    /// Returns the work of the next transaction, or `None` if no work is queued or all lanes with work [pause](Self::pause).
-    pub(super) fn take(&mut self) -> Option<Batch> {
+    /// Returns the work of the next transaction, or `None` if no work is queued or all lanes with work [pause](Self::pause). It takes no
+    /// more rows after `rows_bytes`.
+    pub(super) fn take(&mut self, rows_bytes: usize) -> Option<Batch> {
         let mut batch = Batch::default();
         batch.urgent = batch.fill(&mut self.urgent, TRANSACTION_BYTES);
         if self.urgent.is_empty()
@@ -93,17 +92,12 @@ impl Lanes {
                 // The pages of later work are not read yet.
                 batch.queued.extend(bulk.queue.pop_front());
             } else if bulk.lane == Lane::Rows {
-                batch.fill(&mut bulk.queue, self.rows_bytes);
+                batch.fill(&mut bulk.queue, rows_bytes as u64);
             } else {
                 batch.fill(&mut bulk.queue, BULK_BYTES);
             }
         }
         (batch.urgent || batch.bulk.is_some()).then_some(batch)
-    }
-
-    /// Sets after how many bytes a transaction takes no more rows.
-    pub(super) fn set_rows_bytes(&mut self, bytes: usize) {
-        self.rows_bytes = bytes as u64;
     }
 
     /// Takes all entries and votes, to write them during the transaction of a batch.
@@ -153,7 +147,7 @@ impl Lanes {
 impl Default for Lanes {
     fn default() -> Self {
         let bulk = |lane| BulkLane { lane, queue: VecDeque::new(), paused_until: None, ahead: None };
-        Self { urgent: VecDeque::new(), bulk: [Lane::Snapshots, Lane::Rows].map(bulk), rows_bytes: BULK_BYTES }
+        Self { urgent: VecDeque::new(), bulk: [Lane::Snapshots, Lane::Rows].map(bulk) }
     }
 }
 

@@ -20,6 +20,7 @@ mod folder;
 mod frames;
 mod free_space;
 mod full_disk;
+mod health;
 mod identity;
 mod journal_layout;
 mod known_pages;
@@ -68,6 +69,7 @@ mod unsynced;
 mod work;
 mod writer;
 mod writer_load;
+mod writer_loop;
 
 use std::io;
 use std::path::{Path, PathBuf};
