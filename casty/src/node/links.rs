@@ -36,8 +36,15 @@ pub(crate) struct NodeLinks {
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
     pub(crate) fn new(cluster: &Arc<Cluster>, levels: Levels, level: Arc<AtomicU16>) -> Arc<Self> {
-        let (cluster_id, host, lost) = Default::default();
-        Arc::new(Self { me: cluster.me().key, levels, level, cluster: Arc::downgrade(cluster), cluster_id, host, lost })
+        Arc::new(Self {
+            me: cluster.me().key,
+            levels,
+            level,
+            cluster: Arc::downgrade(cluster),
+            cluster_id: Default::default(),
+            host: Default::default(),
+            lost: Default::default(),
+        })
     }
 
     /// Sets the host of this node's groups.

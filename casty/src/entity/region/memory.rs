@@ -28,7 +28,7 @@ const LOADING_SHARE: u64 = 32;
 /// The part of the budget that a round frees beyond the excess, so that not every load needs a round.
 const SPARE_SHARE: u64 = 128;
 
-/// What the bytes of an entity count as.
+/// The category in which the bytes of an entity are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemoryUse {
     /// Its row is being read, so its size is a guess.

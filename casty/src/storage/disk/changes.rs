@@ -281,7 +281,9 @@ impl<'a> Tables<'a> {
         debug_assert!(pass.next.is_none(), "the copies are incomplete");
         for (group, place) in places_in(&self.snapshots)? {
             let copy = pass.copies.iter().find(|copy| place.buckets.mask() & !copy.buckets.mask() == 0);
-            if let Some(copy) = copy.filter(|_| place.generation == pass.source) {
+            if let Some(copy) = copy
+                && place.generation == pass.source
+            {
                 self.move_snapshot(group, place, copy.target)?;
                 self.moments.separation.moved.add(group, pass.source, copy.target);
             }

@@ -76,7 +76,7 @@ impl StoreFile {
             Err(why) => return Err(StoreError::Io { file: self.path().to_owned(), why: why.into() }),
         };
 
-        let layout = JournalLayout::of_length(journal.len() as u64).filter(|_| epoch.is_synced);
+        let layout = if epoch.is_synced { JournalLayout::of_length(journal.len() as u64) } else { None };
         let first = layout.map_or(FramePlace::first(epoch.number), |layout| layout.first(epoch.number));
         let present = self.guarded(|_| Ok(frames::read(&journal, first)?))?;
         let next = match layout.filter(|layout| layout.has_halves()) {

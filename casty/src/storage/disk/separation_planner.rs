@@ -82,9 +82,11 @@ impl SeparationPlanner {
             // Sweeps go first, because the copies need their pages.
             let unswept = separation.unswept();
             if !unswept.is_empty() {
+                if file.space() < Space::Enough {
+                    return Ok(None);
+                }
                 let unread = unswept.into_iter().find(|generation| !file.moments().is_read(*generation));
-                let sweep = unread.map(|generation| SeparationStep::Sweep(generation, self.step_bytes(file)));
-                return Ok(sweep.filter(|_| file.space() == Space::Enough));
+                return Ok(unread.map(|generation| SeparationStep::Sweep(generation, self.step_bytes(file))));
             }
             // A rewrite needs the space too, and would have to copy each step again.
             if file.rewriting.is_locked() {
@@ -108,6 +110,7 @@ impl SeparationPlanner {
         }
     }
 
+    /// Returns the size of a step. [`StoreFile::rows_bytes`] would stay small during an upgrade, because it follows the journal.
     fn step_bytes(&self, file: &StoreFile) -> usize {
         self.fixed_step_bytes.unwrap_or_else(|| {
             let share = file.bytes().unwrap_or(0) / STEPS_PER_FILE;

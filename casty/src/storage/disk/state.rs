@@ -28,7 +28,7 @@ const MEASURED_BYTES: usize = 1 << 20;
 /// The memory that a changed row takes besides its key and its value, in bytes.
 const ROW_OVERHEAD: u64 = 80;
 
-/// What saving a row is taken to write besides the row. It is a whole page if rows are scattered, and nothing if they are neighbours.
+/// An estimate of the bytes that are written with each saved row: a whole page if rows are scattered, and none if they are neighbours.
 const SAVED_ROW_BYTES: u64 = 1 << 10;
 
 /// A row that was put (`Some`) or deleted.

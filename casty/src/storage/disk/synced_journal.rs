@@ -78,8 +78,11 @@ impl Backlog {
             return;
         }
 
-        let turned_at = self.turned_at.take().filter(|_| epoch == self.epoch + 1);
-        self.appends.drain(..turned_at.unwrap_or(self.appends.len()));
+        match self.turned_at.take() {
+            // The entries after the turn belong to the new epoch.
+            Some(turned_at) if epoch == self.epoch + 1 => drop(self.appends.drain(..turned_at)),
+            _ => self.appends.clear(),
+        }
         self.epoch = epoch;
     }
 }
@@ -130,7 +133,8 @@ impl SyncedJournal {
     fn create(&self, epoch: Epoch, layout: JournalLayout) -> io::Result<Open> {
         let file = self.folder.open()?;
         // The journal always ends with a stamp that the store's file accepts, so a loss of power meanwhile leaves no doubt.
-        if let Some(earlier) = epoch.stamp.filter(|_| epoch.is_synced)
+        if epoch.is_synced
+            && let Some(earlier) = epoch.stamp
             && file.len()? != layout.bytes()
         {
             write_stamp(&*file, layout, earlier)?;

@@ -87,7 +87,8 @@ pub(super) struct OpenRegion {
 
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
-        let (sessions, cells) = (Sessions::new(&opening), Cells::new(&opening));
+        let sessions = Sessions::new(&opening);
+        let cells = Cells::new(&opening);
         let log = Log::after(Number { term: opening.leader.term, count: opening.numbered });
         let (external, scans, reads, notes, held, is_sharing, early) = Default::default();
         let starts =

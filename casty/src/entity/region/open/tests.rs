@@ -124,7 +124,7 @@ impl Test {
     }
 
     fn request_to(&mut self, entity: EntityId, callers: crate::base::Callers) -> Vec<String> {
-        let (sequence, access, body) = (self.next, Access::Write, Vec::new().into());
+        let sequence = self.next;
         self.next += 1;
         self.frame(
             1,
@@ -133,8 +133,8 @@ impl Test {
                 floor: 0,
                 entity,
                 tag: 1,
-                access,
-                body,
+                access: Access::Write,
+                body: Vec::new().into(),
                 lineage: callers.into(),
                 offers_witness: false,
             }),

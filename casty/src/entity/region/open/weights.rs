@@ -35,7 +35,7 @@ impl EntityWeight {
     }
 }
 
-/// What a new round demands of a region.
+/// The task that a new round gives to a region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RoundDemand {
     Unload(u64),
@@ -52,7 +52,7 @@ pub(super) struct RegionWeights {
     /// The bytes that the next load of each entity type reserves.
     reservations: StableMap<u32, usize>,
     round: UnloadingRound,
-    /// What the region has unloaded beyond its share. Otherwise a region with few entities would lose one in each round.
+    /// The bytes that the region has unloaded beyond its share. Otherwise a region with few entities would lose one in each round.
     credit: u64,
 }
 

@@ -26,7 +26,7 @@ use crate::storage::{
 const KEYS: u64 = 300;
 const STEP_BYTES: usize = 1_500;
 
-/// What a group must have.
+/// The expected state of a group.
 struct GroupModel {
     id: GroupId,
     buckets: Buckets,
@@ -51,7 +51,7 @@ struct OpenReader {
     unread: Rows,
 }
 
-/// What ends with a process.
+/// The parts that end with a process.
 struct StoreProcess {
     stores: DiskStores,
     planner: SeparationPlanner,
