@@ -49,6 +49,7 @@ impl Postgres {
         let data = PathBuf::from(server.data());
         server.write(&data.join("server.crt"), certificate);
         server.write(&data.join("server.key"), key);
+        server.write(&data.join("postgresql.auto.conf"), "ssl = on\n");
         server.write(&data.join("pg_hba.conf"), "local all all trust\nhostssl all all 127.0.0.1/32 trust\n");
         let [port] = free_ports(Ipv4Addr::LOCALHOST).expect("some port is free");
         server.port = Some(port);
@@ -160,7 +161,7 @@ impl Postgres {
     pub fn go_on(&self) {
         let folder = self.folder.path().display();
         let reached = match self.port {
-            Some(port) => format!("-c listen_addresses=127.0.0.1 -c port={port} -c ssl=on"),
+            Some(port) => format!("-c listen_addresses=127.0.0.1 -c port={port}"),
             None => "-c listen_addresses=".to_owned(),
         };
         let options = format!("{reached} -c unix_socket_directories={folder} -c shared_buffers=16MB");

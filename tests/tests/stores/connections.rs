@@ -7,10 +7,14 @@ use std::process::Command;
 use bytes::Bytes;
 use casty::storage::{EntityKey, EntityStore, EntityStoreError, PostgresStore};
 use casty_tests::cluster::DEADLINE;
+use casty_tests::log::Log;
 use casty_tests::postgres::Postgres;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, SigningKey};
 use tokio::time::timeout;
 use tokio_postgres::NoTls;
+use x509_cert::der::asn1::BitString;
+use x509_cert::der::{Decode, Encode};
+use x509_cert::{Certificate, Version};
 
 use crate::support::postgres;
 use crate::tls;
@@ -36,21 +40,30 @@ fn admit_users(server: &Postgres) {
 /// Asserts for each string that `psql` and casty both connect, or both fail. The error of casty must have the given text.
 async fn compare_with_psql(server: &Postgres, cases: &[(&str, Option<&str>)]) {
     for (settings, cause) in cases {
-        let common = format!("port={} dbname=postgres user=shop password={PASSWORD}", server.port());
-        let settings = match settings.strip_prefix('?') {
-            Some(query) => format!("postgresql://shop:{PASSWORD}@127.0.0.1:{}/postgres?{query}", server.port()),
-            None if settings.contains("host") => format!("{common} {settings}"),
-            None => format!("{common} host=127.0.0.1 {settings}"),
-        };
-        let settings = settings.replace("FOLDER", server.folder().to_str().unwrap());
+        let settings = complete(server, settings);
         assert_eq!(server.admits_psql(&settings), cause.is_none(), "psql with {settings}");
 
-        let error = PostgresStore::connect(&settings).await.err().map(|error| format!("{error} {error:?}"));
-        match (&error, cause) {
-            (None, None) => {}
-            (Some(error), Some(cause)) if error.contains(cause) && !error.contains(PASSWORD) => {}
-            _ => panic!("{settings}: {error:?}"),
-        }
+        assert_connects_unless(&settings, *cause).await;
+    }
+}
+
+/// Adds the server and a login to some settings.
+fn complete(server: &Postgres, settings: &str) -> String {
+    let common = format!("port={} dbname=postgres user=shop password={PASSWORD}", server.port());
+    let settings = match settings.strip_prefix('?') {
+        Some(query) => format!("postgresql://shop:{PASSWORD}@127.0.0.1:{}/postgres?{query}", server.port()),
+        None if settings.contains("host") => format!("{common} {settings}"),
+        None => format!("{common} host=127.0.0.1 {settings}"),
+    };
+    settings.replace("FOLDER", server.folder().to_str().unwrap())
+}
+
+async fn assert_connects_unless(settings: &str, cause: Option<&str>) {
+    let error = PostgresStore::connect(settings).await.err().map(|error| format!("{error} {error:?}"));
+    match (&error, cause) {
+        (None, None) => {}
+        (Some(error), Some(cause)) if error.contains(cause) && !error.contains(PASSWORD) => {}
+        _ => panic!("{settings}: {error:?}"),
     }
 }
 
@@ -98,6 +111,29 @@ async fn casty_and_psql_agree_about_a_server_with_a_ca() {
     ];
     compare_with_psql(&server, &cases).await;
 
+    let cases = [
+        (("PGSSLMODE", "require"), "user=plain", Some("28000")),
+        (("PGSSLMODE", "require"), "user=plain sslmode=prefer", None),
+        (("PGSSLMODE", "verify-full"), "sslrootcert=FOLDER/ca.pem", None),
+        (("PGSSLMODE", "verify-full"), "user=plain sslrootcert=FOLDER/other.pem", Some("`sslrootcert`")),
+        (("PGSSLMODE", "verify"), "", Some("`PGSSLMODE`")),
+        (("PGSSLMODE", ""), "", None),
+        (("PGREQUIRESSL", "1"), "user=plain", Some("28000")),
+        (("PGCHANNELBINDING", "require"), "", None),
+        (("PGCHANNELBINDING", "require"), "user=trusted", Some("channel binding")),
+        (("PGCHANNELBINDING", "require"), "user=trusted channel_binding=prefer", None),
+        (("PGGSSENCMODE", "disable"), "", None),
+        (("PGGSSENCMODE", "require"), "", Some("`PGGSSENCMODE`")),
+        (("PGSSLCRL", "revoked.pem"), "", Some("`PGSSLCRL`")),
+    ];
+    for ((name, value), settings, cause) in cases {
+        let mut program = Command::new(env::current_exe().unwrap());
+        program.args(["--exact", "connections::a_connection_ends_as_expected"]).env_clear().env(name, value);
+        program.env("CASTY_TEST_SETTINGS", complete(&server, settings));
+        let output = program.envs(cause.map(|cause| ("CASTY_TEST_CAUSE", cause))).output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{name}={value} {settings}: {output:?}");
+    }
+
     // Only a new process can have other variables.
     let mut program = Command::new(env::current_exe().unwrap());
     program.args(["--exact", "connections::variables_give_the_password_and_the_cas_of_the_machine"]).env_clear();
@@ -125,6 +161,77 @@ async fn variables_give_the_password_and_the_cas_of_the_machine() {
         let error = connect(more).await.unwrap_err().to_string();
         assert!(error.contains(cause), "{more}: {error}");
     }
+}
+
+/// The test of a server with a CA runs this with its variables.
+#[tokio::test]
+async fn a_connection_ends_as_expected() {
+    match env::var("CASTY_TEST_SETTINGS") {
+        Ok(settings) => assert_connects_unless(&settings, env::var("CASTY_TEST_CAUSE").ok().as_deref()).await,
+        Err(_) => assert_connects_unless("host=127.0.0.1 port=1 port=2", Some("`port` twice")).await,
+    }
+}
+
+/// Returns the warnings about plaintext that a new store logs.
+async fn fallbacks(settings: &str) -> Vec<String> {
+    let log = Log::default();
+    let _recording = log.record();
+    PostgresStore::connect(settings).await.unwrap();
+    log.lines_with("without TLS")
+}
+
+#[tokio::test]
+async fn a_server_without_tls_causes_a_warning_unless_plaintext_was_chosen() {
+    let Some(server) = tls::server(&tls::authority()).await else { return };
+    server.psql("ALTER SYSTEM SET ssl = off").unwrap();
+    admit_users(&server);
+
+    let settings = complete(&server, "user=plain");
+    let warnings = fallbacks(&settings).await;
+    assert!(matches!(&warnings[..], [line] if line.contains("offers no TLS")), "{warnings:?}");
+
+    for chosen in ["user=plain sslmode=disable", "user=plain sslmode=allow", "host=FOLDER"] {
+        assert_eq!(fallbacks(&complete(&server, chosen)).await, [""; 0], "{chosen}");
+    }
+    assert_connects_unless(&format!("{settings} sslmode=require"), Some("offers no TLS")).await;
+}
+
+/// Returns a certificate without extensions, as `openssl x509 -req` wrote it before OpenSSL 3.2, and its key.
+fn version_1(name: &str, authority: &tls::Authority) -> (String, String) {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, name);
+    let mut certificate = Certificate::from_der(params.signed_by(&key, authority).unwrap().der()).unwrap();
+
+    certificate.tbs_certificate.version = Version::V1;
+    certificate.tbs_certificate.extensions = None;
+    let signature = authority.key().sign(&certificate.tbs_certificate.to_der().unwrap()).unwrap();
+    certificate.signature = BitString::from_bytes(&signature).unwrap();
+    (pem::encode(&pem::Pem::new("CERTIFICATE", certificate.to_der().unwrap())), key.serialize_pem())
+}
+
+#[tokio::test]
+async fn a_certificate_of_version_1_serves_a_client_and_is_explained_for_a_server() {
+    let authority = tls::authority();
+    let (certificate, key) = version_1("127.0.0.1", &authority);
+    let Some(server) = Postgres::start_with_tls(&certificate, &key) else { return };
+    let (certificate, key) = version_1("holder", &authority);
+    server.file("holder.pem", &certificate);
+    server.file("holder.key", &key);
+    server.file("ca.pem", &authority.pem());
+    server.psql(&format!("ALTER SYSTEM SET ssl_ca_file = '{}/ca.pem'", server.folder().display())).unwrap();
+    admit_users(&server);
+
+    let holder = "user=holder sslmode=require sslcert=FOLDER/holder.pem sslkey=FOLDER/holder.key";
+    compare_with_psql(&server, &[(holder, None)]).await;
+
+    let verifying = complete(&server, "sslmode=verify-full sslrootcert=FOLDER/ca.pem");
+    assert!(server.admits_psql(&verifying));
+    assert_connects_unless(&verifying, Some("-extfile")).await;
+
+    let warnings = fallbacks(&complete(&server, "user=plain sslrootcert=FOLDER/ca.pem")).await;
+    assert!(matches!(&warnings[..], [line] if line.contains("version 1")), "{warnings:?}");
+    assert_eq!(fallbacks(&complete(&server, "")).await, [""; 0]);
 }
 
 #[tokio::test]

@@ -6,13 +6,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use rand::seq::SliceRandom;
+use rustls::CertificateError;
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_postgres::config::{Host, LoadBalanceHosts, SslMode, TargetSessionAttrs};
 use tokio_postgres::{Config, Error};
 
+use super::tls::OldCertificateError;
 use super::{Connection, Database, name_of, with_source};
-use crate::base::{BoxError, ThreadRng};
+use crate::base::{BoxError, ThreadRng, line};
 
 /// The default time in which an address has to accept a connection.
 const ACCEPT_WAIT: Duration = Duration::from_secs(3);
@@ -34,8 +36,18 @@ enum Miss {
     Silent(Duration),
     #[error("its encoding is {0}, which cannot store every text; use a database with the encoding UTF8")]
     Encoding(String),
+    #[error("it offers no TLS")]
+    NoTls,
     #[error("{}", describe(.0))]
     Login(BoxError),
+}
+
+impl Miss {
+    fn of_login(error: BoxError) -> Self {
+        // The library has only a text for this.
+        let lacks_tls = error.source().is_some_and(|cause| cause.to_string() == "server does not support TLS");
+        if lacks_tls { Self::NoTls } else { Self::Login(error) }
+    }
 }
 
 /// Says which host the next connection tries first. It also does so if the caller gives up on a host that hangs.
@@ -67,6 +79,10 @@ impl Database {
                 return Ok(connection);
             }
 
+            // If plaintext was allowed and has failed too, its error says more.
+            if misses.iter().any(|miss| !matches!(miss, Miss::NoTls)) && self.modes.len() > 1 {
+                misses.retain(|miss| !matches!(miss, Miss::NoTls));
+            }
             let mut texts: Vec<_> = misses.iter().map(Miss::to_string).collect();
             texts.dedup();
             let host = if hosts.len() > 1 { format!("{}: ", name_of(&hosts[position])) } else { String::new() };
@@ -81,15 +97,26 @@ impl Database {
         for address in addresses.map_err(|miss| misses.push(miss)).ok()? {
             // A Unix socket has no TLS.
             let modes = if address.is_some() { &self.modes[..] } else { &[SslMode::Disable] };
+            let mut tls_miss = None;
             for mode in modes {
                 let settings = self.settings_for(position, address, *mode);
                 let miss = match timeout(wait, self.log_in(settings)).await {
-                    Ok(Ok(connection)) => return Some(connection),
+                    Ok(Ok(connection)) => {
+                        self.note_fallback(tls_miss);
+                        return Some(connection);
+                    }
                     Ok(Err(miss)) => miss,
                     Err(_) => Miss::Silent(wait),
                 };
 
-                let may_depend_on_mode = matches!(&miss, Miss::Login(error) if !is_unreachable(error));
+                if *mode != SslMode::Disable {
+                    tls_miss = Some(miss.to_string());
+                }
+                let may_depend_on_mode = match &miss {
+                    Miss::NoTls => true,
+                    Miss::Login(error) => !is_unreachable(error),
+                    Miss::Name(_) | Miss::Silent(_) | Miss::Encoding(_) => false,
+                };
                 misses.push(miss);
                 if !may_depend_on_mode {
                     break;
@@ -97,6 +124,21 @@ impl Database {
             }
         }
         None
+    }
+
+    /// Logs why a new connection has fallen back to plaintext, unless the one before it had the same cause.
+    fn note_fallback(&self, cause: Option<String>) {
+        let earlier = std::mem::replace(&mut *self.fallback.lock(), cause.clone());
+        if cause != earlier
+            && let Some(cause) = cause
+        {
+            tracing::warn!(
+                target: "casty::storage::postgres::hosts",
+                database = %line(self),
+                cause = %line(&cause),
+                "connected to PostgreSQL without TLS; set `sslmode=require` to forbid that, or `sslmode=disable` to choose it"
+            );
+        }
     }
 
     /// Returns the addresses of a host. `None` stands for its Unix socket.
@@ -127,7 +169,7 @@ impl Database {
     }
 
     async fn log_in(&self, settings: Config) -> Result<Connection, Miss> {
-        let connection = (self.open)(settings).await.map_err(Miss::Login)?;
+        let connection = (self.open)(settings).await.map_err(Miss::of_login)?;
 
         let failed = |error: Error| Miss::Login(error.into());
         for row in connection.client.query_typed("SHOW server_encoding", &[]).await.map_err(failed)? {
@@ -194,6 +236,11 @@ fn describe(error: &BoxError) -> String {
         return format!("{} (SQLSTATE {})", refusal.message(), refusal.code().code());
     }
     match io_cause(error).and_then(|cause| cause.get_ref()?.downcast_ref()) {
+        Some(rustls::Error::InvalidCertificate(CertificateError::Other(fault)))
+            if fault.0.is::<OldCertificateError>() =>
+        {
+            fault.to_string()
+        }
         Some(rustls::Error::InvalidCertificate(fault)) => {
             format!("its certificate is not accepted ({fault}); check `sslrootcert` and the name in `host`")
         }

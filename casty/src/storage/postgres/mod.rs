@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicUsize;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
@@ -35,6 +36,8 @@ pub(super) struct Database {
     modes: Vec<SslMode>,
     /// The position of the host that is tried first. It moves past those that fail.
     first_host: AtomicUsize,
+    /// Why the last connection has fallen back to plaintext, if it has.
+    fallback: Mutex<Option<String>>,
     open: Open,
 }
 
@@ -72,7 +75,13 @@ impl Database {
     }
 
     fn new(settings: Config, modes: Vec<SslMode>, open: Open) -> Result<Self, SettingsError> {
-        Ok(Self { settings: settings::complete(settings)?, modes, first_host: AtomicUsize::new(0), open })
+        Ok(Self {
+            settings: settings::complete(settings)?,
+            modes,
+            first_host: AtomicUsize::new(0),
+            fallback: Mutex::default(),
+            open,
+        })
     }
 
     /// Gives the sessions a name, unless the settings have one.

@@ -1,10 +1,12 @@
 //! Reads a connection string as libpq does. The library lacks the settings of TLS, so these are taken out before it gets the others.
 
 use std::env;
+use std::ops::Range;
 use std::path::PathBuf;
 
 use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
+use tokio_postgres::config::{ChannelBinding, SslMode, SslNegotiation};
 
 use super::name_of;
 use super::tls::{Authorities, Mode, Tls};
@@ -17,6 +19,13 @@ pub(in crate::storage) enum SettingsError {
     Invalid(&'static str),
     #[error("cannot use the settings for PostgreSQL: casty does not know `{0}` or its value; correct or remove it")]
     Unknown(String),
+    #[error(
+        "cannot use the settings for PostgreSQL: they have `{0}` twice, and `psql` would take another database than casty; keep only \
+         the one with your data, or list several servers with commas"
+    )]
+    Repeated(&'static str),
+    #[error("cannot use the variable `{0}` for PostgreSQL: casty cannot do what it asks for; correct or remove it")]
+    Variable(&'static str),
     #[error("cannot use the file in the setting `{setting}` for PostgreSQL: {why}")]
     File { setting: &'static str, why: String },
 }
@@ -25,6 +34,19 @@ const MALFORMED: SettingsError = SettingsError::Invalid(
     "expected `postgresql://USER:PASSWORD@HOST:PORT/DATABASE` or pairs such as `host=db user=shop`; put a value with spaces in \
      single quotes, and percent-encode the special characters of a password in a URL",
 );
+
+/// The variables with which libpq's users ask for protection, and the settings whose defaults they are.
+const PROTECTING_VARIABLES: [(&str, &str); 9] = [
+    ("PGSSLMODE", "sslmode"),
+    ("PGREQUIRESSL", "requiressl"),
+    ("PGCHANNELBINDING", "channel_binding"),
+    ("PGGSSENCMODE", "gssencmode"),
+    ("PGSSLMINPROTOCOLVERSION", "ssl_min_protocol_version"),
+    ("PGSSLCRL", "sslcrl"),
+    ("PGSSLCRLDIR", "sslcrldir"),
+    ("PGREQUIREAUTH", "require_auth"),
+    ("PGREQUIREPEER", "requirepeer"),
+];
 
 /// One setting, and its text in the syntax of its string.
 struct Pair {
@@ -43,11 +65,18 @@ struct Written {
 }
 
 pub(super) fn parse(text: &str) -> Result<(Config, Tls), SettingsError> {
-    let (address, pairs) = match url_parts(text.trim()) {
-        Some((address, query)) => (Some(address), pairs_of_query(query)?),
+    let (mut address, mut pairs) = match url_parts(text.trim()) {
+        Some((address, query)) => (Some(address.to_owned()), pairs_of_query(query)?),
         None => (None, pairs_of_words(text)?),
     };
-    let join = |texts: &[String]| match address {
+    refuse_repeated(address.as_deref(), &pairs)?;
+    if let Some(address) = &mut address {
+        move_port_to_host(address, &mut pairs);
+    }
+    let mut variables = PROTECTING_VARIABLES.to_vec();
+    variables.retain(|(_, key)| pairs.iter().all(|pair| pair.key != *key));
+
+    let join = |texts: &[String]| match &address {
         Some(address) => format!("{address}?{}", texts.join("&")),
         None => texts.join(" "),
     };
@@ -58,7 +87,8 @@ pub(super) fn parse(text: &str) -> Result<(Config, Tls), SettingsError> {
     let mut follows_password = false;
     for Pair { key, value, text } in pairs {
         if !written.take(&key, &value) {
-            kept.push(text);
+            // The library has another name for this setting.
+            kept.push(if key == "keepalives_count" { text.replacen("count", "retries", 1) } else { text });
             // After a password that lacks its quotes, the key is a part of that password.
             let is_safe = !follows_password && key.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_');
             let refusal = if is_safe { SettingsError::Unknown(key.clone()) } else { MALFORMED };
@@ -75,7 +105,50 @@ pub(super) fn parse(text: &str) -> Result<(Config, Tls), SettingsError> {
         return Err(MALFORMED);
     }
 
-    Ok((settings, written.into_tls()?))
+    for (name, key) in variables {
+        // Templates of deployments leave unused variables empty.
+        let Some(value) = env::var_os(name).filter(|value| !value.is_empty()) else { continue };
+        if !written.take_default(key, &value.to_string_lossy(), &mut settings) {
+            return Err(SettingsError::Variable(name));
+        }
+    }
+
+    let tls = written.into_tls()?;
+    if settings.get_ssl_negotiation() == SslNegotiation::Direct && tls.modes() != [SslMode::Require] {
+        return Err(SettingsError::Invalid("`sslnegotiation=direct` needs `sslmode=require` or a stricter one"));
+    }
+    Ok((settings, tls))
+}
+
+/// Refuses a second setting that chooses the server. libpq takes the last one, and the library makes a list of both.
+fn refuse_repeated(address: Option<&str>, pairs: &[Pair]) -> Result<(), SettingsError> {
+    let servers = address.map_or("", |address| &address[servers_in(address)]);
+    let has_host = !servers.is_empty() && !servers.starts_with(':');
+    let has_port = servers.contains(',') || servers.rsplit(']').next().is_some_and(|end| end.contains(':'));
+
+    for (key, is_in_address) in [("host", has_host), ("port", has_port), ("hostaddr", false)] {
+        if pairs.iter().filter(|pair| pair.key == key).count() + usize::from(is_in_address) > 1 {
+            return Err(SettingsError::Repeated(key));
+        }
+    }
+    Ok(())
+}
+
+/// Moves the port in the query of a URL behind its host, which the library would otherwise give the default port as well.
+fn move_port_to_host(address: &mut String, pairs: &mut Vec<Pair>) {
+    let servers = servers_in(address);
+    let is_port = |pair: &Pair| pair.key == "port" && pair.value.parse::<u16>().is_ok();
+    if !servers.is_empty()
+        && let Some(position) = pairs.iter().position(is_port)
+    {
+        address.insert_str(servers.end, &format!(":{}", pairs.remove(position).value));
+    }
+}
+
+/// Returns where the hosts and ports are in a URL without a query.
+fn servers_in(address: &str) -> Range<usize> {
+    let start = address.find('@').or_else(|| Some(address.find("//")? + 1)).map_or(0, |before| before + 1);
+    start..address[start..].find('/').map_or(address.len(), |length| start + length)
 }
 
 /// Checks the hosts, and adds what libpq takes from elsewhere. Afterwards, each host has a name.
@@ -113,11 +186,26 @@ impl Written {
             ("sslkey", _) => self.key = file(),
             // casty behaves like this anyway.
             ("gssencmode", "disable" | "prefer")
+            | ("ssl_min_protocol_version", "TLSv1" | "TLSv1.1" | "TLSv1.2")
             | ("sslsni", "1")
             | ("sslcompression", "0")
             | ("client_encoding", "UTF8" | "utf8" | "UTF-8" | "utf-8")
             | ("target_session_attrs", "primary") => {}
             _ => return false,
+        }
+        true
+    }
+
+    /// Takes the value of a variable whose setting is not written. Returns `false` if casty cannot honour it.
+    fn take_default(&mut self, key: &str, value: &str, settings: &mut Config) -> bool {
+        match (key, value) {
+            // Several keys set the mode, and the first one counts.
+            ("sslmode" | "requiressl", _) if self.mode.is_some() => {}
+            ("requiressl", _) => self.mode = value.starts_with('1').then_some(Mode::Require),
+            ("channel_binding", "prefer") => {}
+            ("channel_binding", "disable") => _ = settings.channel_binding(ChannelBinding::Disable),
+            ("channel_binding", "require") => _ = settings.channel_binding(ChannelBinding::Require),
+            _ => return self.take(key, value),
         }
         true
     }
@@ -128,12 +216,6 @@ impl Written {
             (None, None) => None,
             _ => return Err(SettingsError::Invalid("`sslcert` and `sslkey` need each other; name both files")),
         };
-        if self.mode.is_none() && env::var_os("PGSSLMODE").is_some() {
-            tracing::warn!(
-                target: "casty::storage::postgres::settings",
-                "casty does not read `PGSSLMODE`; add `sslmode` to the settings for PostgreSQL"
-            );
-        }
 
         let named = self.root.or_else(|| env::var_os("PGSSLROOTCERT").filter(|it| !it.is_empty()).map(PathBuf::from));
         if named.as_ref().is_some_and(|file| file.as_os_str() == "system") {
@@ -237,9 +319,21 @@ mod tests {
             r"host=a,b port = 1,2 user='my \'shop'password=a\ b\\ options='-c x=y' dbname=''",
             "postgres://shop:a?b=c/d@[::1]:7,b/my@db?application_name=a%26b&connect_timeout=3&",
             "postgresql://%2Frun%2Fpostgresql/shop?channel_binding=require",
-            "postgresql:///shop?host=/run/postgresql",
+            "postgresql:///shop?host=/run/postgresql&port=7",
+            "postgresql://:7/shop?host=/run/postgresql",
         ] {
             assert_eq!(parse(text).unwrap().0, text.parse().unwrap(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_forms_of_libpq_that_the_library_lacks_are_translated() {
+        for (text, translated) in [
+            ("postgres://shop:a/b@db/shop?port=7", "postgres://shop:a/b@db:7/shop"),
+            ("postgres://[::1]?port=7&user=shop", "postgres://shop@[::1]:7"),
+            ("host=db keepalives_count=3", "host=db keepalives_retries=3"),
+        ] {
+            assert_eq!(parse(text).unwrap().0, translated.parse().unwrap(), "{text}");
         }
     }
 
@@ -262,6 +356,12 @@ mod tests {
             ("host=db sslmode=no-verify password=secret", "`sslmode`"),
             ("host=db sslcrl=revoked.pem", "`sslcrl`"),
             ("host=db sslrootcert=system sslmode=require", "verify-full"),
+            ("host=db sslnegotiation=direct", "`sslmode=require`"),
+            ("host=old password=secret host=new", "`host` twice"),
+            ("host=db port=1 port=2", "`port` twice"),
+            ("hostaddr=127.0.0.1 hostaddr=127.0.0.2", "`hostaddr` twice"),
+            ("postgres://shop:secret@old/shop?host=new", "`host` twice"),
+            ("postgres://[::1]:1/shop?port=2", "`port` twice"),
             ("postgresql+asyncpg://shop:secret@db/shop?ssl=require", "expected"),
             ("postgres://shop:my@secret@db/shop", "percent-encode"),
             ("postgres://shop:secret/shop", "expected"),

@@ -11,13 +11,16 @@ use rustls::crypto::{
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+};
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
 use x509_cert::der::oid::db::{rfc4519::COMMON_NAME, rfc5280::ID_CE_SUBJECT_ALT_NAME};
 use x509_cert::der::{Decode, Encode};
 use x509_cert::time::Validity;
-use x509_cert::{Certificate, TbsCertificate};
+use x509_cert::{Certificate, TbsCertificate, Version};
 
 use super::SettingsError;
 use crate::storage::trust;
@@ -49,6 +52,13 @@ pub(super) struct Tls {
     pub(super) identity: Option<(PathBuf, PathBuf)>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "its certificate has version 1 of X.509, which casty cannot verify; issue it again with `openssl x509 -req -extfile FILE`, where \
+     FILE has the line `subjectAltName=DNS:HOST`"
+)]
+pub(super) struct OldCertificateError;
+
 impl Mode {
     pub(super) fn named(name: &str) -> Option<Self> {
         match name {
@@ -68,9 +78,9 @@ impl Tls {
     pub(super) fn modes(&self) -> Vec<SslMode> {
         match self.mode {
             Mode::Disable => vec![SslMode::Disable],
-            Mode::Allow => vec![SslMode::Disable, SslMode::Prefer],
-            // A server may offer TLS, and then admit a user only without it.
-            Mode::Prefer => vec![SslMode::Prefer, SslMode::Disable],
+            Mode::Allow => vec![SslMode::Disable, SslMode::Require],
+            // A server may offer TLS, and then admit a user only without it. The library's `Prefer` would hide a fallback.
+            Mode::Prefer => vec![SslMode::Require, SslMode::Disable],
             Mode::Require | Mode::VerifyCa | Mode::VerifyFull => vec![SslMode::Require],
         }
     }
@@ -95,7 +105,14 @@ impl Tls {
                 let certificates = read_certificates("sslcert", certificate)?;
                 let key = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable("sslkey", &error))?;
                 let unfit = |error: Error| SettingsError::File { setting: "sslkey", why: error.to_string() };
-                builder.with_client_auth_cert(certificates, key).map_err(unfit)?
+                if is_version_1(&certificates[0]) {
+                    // rustls cannot compare this certificate with its key, so that is left to the server.
+                    let key = builder.crypto_provider().key_provider.load_private_key(key).map_err(unfit)?;
+                    let identity = SingleCertAndKey::from(CertifiedKey::new(certificates, key));
+                    builder.with_client_cert_resolver(Arc::new(identity))
+                } else {
+                    builder.with_client_auth_cert(certificates, key).map_err(unfit)?
+                }
             }
         };
         // `sslnegotiation=direct` needs this.
@@ -167,7 +184,7 @@ impl ServerCertVerifier for Verifier {
                 return Err(CertificateError::Expired.into());
             }
         } else {
-            let parsed = ParsedCertificate::try_from(certificate)?;
+            let parsed = parse(certificate)?;
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
                 &trusted.roots,
@@ -180,7 +197,7 @@ impl ServerCertVerifier for Verifier {
         let is_common_name =
             || content_of(certificate).is_ok_and(|content| has_only_common_name(&content, &name.to_str()));
         if self.checks_name && !is_common_name() {
-            verify_server_name(&ParsedCertificate::try_from(certificate)?, name)?;
+            verify_server_name(&parse(certificate)?, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -191,6 +208,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        parse(certificate)?;
         verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
@@ -213,6 +231,18 @@ impl ServerCertVerifier for Verifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.algorithms.supported_schemes()
     }
+}
+
+/// Reads a certificate as rustls does, and explains why it refuses one of version 1.
+fn parse<'a>(certificate: &'a CertificateDer<'a>) -> Result<ParsedCertificate<'a>, Error> {
+    if is_version_1(certificate) {
+        return Err(CertificateError::Other(OtherError(Arc::new(OldCertificateError))).into());
+    }
+    ParsedCertificate::try_from(certificate)
+}
+
+fn is_version_1(certificate: &CertificateDer<'_>) -> bool {
+    content_of(certificate).is_ok_and(|content| content.version == Version::V1)
 }
 
 fn content_of(certificate: &CertificateDer<'_>) -> Result<TbsCertificate, CertificateError> {
