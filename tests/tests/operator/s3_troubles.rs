@@ -158,15 +158,28 @@ fn a_profile_gives_the_keys_unless_the_variables_do() {
     };
 
     let shop = ("AWS_PROFILE", "shop");
+    let [id, secret] = [("AWS_ACCESS_KEY_ID", "own"), ("AWS_SECRET_ACCESS_KEY", "secret")];
     for (variables, expected) in [
         (&[][..], "Credential=usual/"),
         (&[shop], "Credential=special/"),
         (&[shop], "/eu-west-1/"),
         (&[shop, ("AWS_REGION", "us-west-2")], "/us-west-2/"),
-        (&[shop, ("AWS_ACCESS_KEY_ID", "own"), ("AWS_SECRET_ACCESS_KEY", "secret")], "Credential=own/"),
+        (&[shop, id, secret], "Credential=own/"),
+        (&[shop, id, secret], "/eu-west-1/"),
+        (&[("AWS_PROFILE", "sso"), id, secret], "Credential=own/"),
+        (&[("AWS_PROFILE", "sohp"), id, secret], "`sohp` is missing"),
         (&[("AWS_PROFILE", "sso")], "export-credentials"),
     ] {
         let seen = list(variables);
         assert!(seen.contains(expected), "{variables:?}: {seen}");
     }
+
+    let [(_, endpoint), others @ ..] = bucket.variables();
+    folder.write(".aws/config", format!("[default]\nendpoint_url = {endpoint}\n"));
+    let mut casty = folder.casty();
+    casty.args(["archive", "list", ADDRESS]).env("HOME", folder.path(".")).envs(others);
+    // A request for Amazon would arrive as a CONNECT.
+    casty.env("HTTPS_PROXY", endpoint).output().unwrap();
+    let seen = bucket.take_requests().concat();
+    assert!(seen.starts_with("GET /backups"), "the endpoint of the profile is ignored: {seen}");
 }

@@ -10,12 +10,11 @@ use ureq::http::Uri;
 use crate::base::label;
 use crate::storage::archive::ArchiveError;
 
-/// Returns the settings. A profile is read only if there are no other keys.
+/// Returns the settings. Each variable overrides only its own setting in the profile.
 pub(super) fn settings(may_ask_for_keys: bool) -> Result<AmazonS3Builder, ArchiveError> {
-    let mut builder = builder_from_environment();
-    if !may_ask_for_keys && builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_none() {
-        builder = with_profile(builder)?;
-    }
+    let builder = builder_from_environment();
+    let needs_keys = !may_ask_for_keys && builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_none();
+    let builder = with_profile(builder, needs_keys)?;
     check(&builder, may_ask_for_keys)?;
     Ok(builder)
 }
@@ -72,56 +71,58 @@ fn check(builder: &AmazonS3Builder, may_ask_for_keys: bool) -> Result<(), Archiv
     Ok(())
 }
 
-fn with_profile(mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, ArchiveError> {
+fn with_profile(mut builder: AmazonS3Builder, needs_keys: bool) -> Result<AmazonS3Builder, ArchiveError> {
     use AmazonS3ConfigKey::{AccessKeyId, Endpoint, Region, SecretAccessKey, Token};
 
     let chosen = variable("AWS_PROFILE");
     let name = chosen.as_deref().unwrap_or("default");
+    // Many services cannot enter a home directory, and need nothing from it.
+    let is_optional = !needs_keys && chosen.is_none();
     let mut profile = BTreeMap::new();
-    let config = read_file("AWS_CONFIG_FILE", "config")?;
+    let config = read_file("AWS_CONFIG_FILE", "config", is_optional)?;
     if name == "default" {
         profile.extend(section(&config, "default"));
     }
     let header = format!("profile {name}");
     profile.extend(section(&config, &header));
-    let credentials = read_file("AWS_SHARED_CREDENTIALS_FILE", "credentials")?;
+    let credentials = read_file("AWS_SHARED_CREDENTIALS_FILE", "credentials", is_optional)?;
     profile.extend(section(&credentials, name));
 
     let has_own_keys = profile.contains_key("aws_access_key_id") && !profile.contains_key("role_arn");
-    if !has_own_keys && chosen.is_some() {
+    // Without the chosen profile, its endpoint is unknown, and the objects would go to Amazon.
+    if chosen.is_some() && (profile.is_empty() || needs_keys && !has_own_keys) {
         return Err(ArchiveError::invalid(format_args!(
             "the profile `{}` is missing, or has no keys of its own; correct `AWS_PROFILE`, or set the variables that \
              `aws configure export-credentials --format env` prints",
             label(&name)
         )));
     }
-    if !has_own_keys {
-        return Ok(builder);
-    }
 
-    for (name, key) in [
-        ("aws_access_key_id", AccessKeyId),
-        ("aws_secret_access_key", SecretAccessKey),
-        ("aws_session_token", Token),
-        ("region", Region),
-        ("endpoint_url", Endpoint),
-    ] {
-        // A variable comes first, but the keys must be those of one login.
-        let is_set = matches!(key, Region | Endpoint) && builder.get_config_value(&key).is_some();
-        if !is_set && let Some(value) = profile.get(name) {
+    let mut taken = vec![("region", Region), ("endpoint_url", Endpoint)];
+    taken.retain(|(_, key)| builder.get_config_value(key).is_none());
+    // The keys must be those of one login.
+    if needs_keys && has_own_keys {
+        taken.push(("aws_access_key_id", AccessKeyId));
+        taken.push(("aws_secret_access_key", SecretAccessKey));
+        taken.push(("aws_session_token", Token));
+    }
+    for (name, key) in taken {
+        if let Some(value) = profile.get(name) {
             builder = builder.with_config(key, *value);
         }
     }
     Ok(builder)
 }
 
-/// Reads the file that a variable names, or else the one with this name in `~/.aws`. A missing file counts as empty.
-fn read_file(name_of_variable: &str, name: &str) -> Result<String, ArchiveError> {
+/// Reads the file that a variable names, or else the one with this name in `~/.aws`. A missing file counts as empty, and so does an
+/// optional one in `~/.aws` that cannot be read.
+fn read_file(name_of_variable: &str, name: &str, is_optional: bool) -> Result<String, ArchiveError> {
     let in_home = || Some(env::home_dir()?.join(".aws").join(name));
     let Some(path) = variable(name_of_variable).map(PathBuf::from).or_else(in_home) else { return Ok(String::new()) };
     match fs::read_to_string(path) {
         Ok(text) => Ok(text),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
+        Err(_) if is_optional && variable(name_of_variable).is_none() => Ok(String::new()),
         Err(error) => Err(ArchiveError::invalid(format_args!(
             "cannot read the file `{name}` of Amazon's tools: {error}; make it readable, and save it as UTF-8"
         ))),
