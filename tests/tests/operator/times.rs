@@ -69,3 +69,18 @@ fn the_audit_log_ends_before_a_time_or_an_entry() {
         assert_eq!(mock.requests().pop().unwrap(), format!("GET /api/v1/audit?before={entry}&limit=100"));
     }
 }
+
+#[test]
+fn a_time_later_today_selects_nothing() {
+    // One of these zones is hours away from its midnight, so the day does not end during the test.
+    let is_evening_in_utc = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() / 3_600 % 24 >= 12;
+    let time = if is_evening_in_utc { "23:59+12" } else { "23:59Z" };
+    let mock = Mock::new([problem(409, "no")]);
+    for command in
+        ["runs cancel --flow a --yes --before", "audit --since", "archive drop --yes --before", "export a --at"]
+    {
+        let ran = mock.run_line(&format!("{command} {time}"));
+        assert!(ran.code == 2 && ran.err.contains("passed today"), "{command}: {ran:?}");
+    }
+    assert_eq!(mock.requests(), [""; 0]);
+}

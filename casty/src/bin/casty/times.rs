@@ -8,9 +8,15 @@ use casty::config::parse::{self, ParseError};
 /// Why the value of an option was rejected. clap prints the option and the value.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum TimeError {
-    #[error("expected a duration such as `2h`, or a time with its zone such as `2026-12-30T14:04Z`")]
+    #[error(
+        "expected a duration such as `2h`, or a time with its zone such as `2026-12-30T14:04Z`; a time needs its date unless it has \
+         passed today"
+    )]
     NotATime,
-    #[error("expected a time with its zone such as `2026-12-30T14:04Z`, the id of a restore point, or `latest`")]
+    #[error(
+        "expected a time with its zone such as `2026-12-30T14:04Z`, the id of a restore point, or `latest`; a time needs its date \
+         unless it has passed today"
+    )]
     NotAPoint,
     #[error(
         "this command deletes data and takes no duration, because `6m` means minutes and is easily mistaken for \

@@ -33,7 +33,7 @@ pub struct Point {
 }
 
 /// Selects a point. It parses from `latest`, from the id of a point, and from a time with a zone, such as `2026-12-30T14:04Z` or
-/// `2026-12-30 15:04:30+01:00`. A time without a date is one of today in its zone. A duration, such as `10m`, means that long ago, and the
+/// `2026-12-30 15:04:30+01:00`. A time without a date is one of today in its zone, and must have passed. A duration, such as `10m`, means that long ago, and the
 /// name of a backup means its time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -83,6 +83,7 @@ fn time_in(text: &str, now: SystemTime) -> Option<SystemTime> {
         };
     let today = shown_time(millis(now).checked_add_signed(offset)?).to_string();
     let local = local.trim_end();
+    let text_has_date = local.contains(['T', ' ']);
     let (day, mut clock) = match local.split_once(['T', ' ']) {
         // The name of a backup has hyphens instead of colons.
         Some((day, clock)) if clock.split('-').map(str::len).eq([2; 3]) => (day, clock.replace('-', ":")),
@@ -98,7 +99,11 @@ fn time_in(text: &str, now: SystemTime) -> Option<SystemTime> {
     }
     let seconds = if clock.len() == "14:04".len() { ":00" } else { "" };
     let local = humantime::parse_rfc3339(&format!("{day}T{clock}{seconds}Z")).ok()?;
-    millis(local).checked_add_signed(-offset).map(time_of)
+    let time = time_of(millis(local).checked_add_signed(-offset)?);
+
+    // Shortly after midnight, such a time is meant to be one of yesterday.
+    let is_later_today = time > now && !text_has_date;
+    (!is_later_today).then_some(time)
 }
 
 /// Reads a duration before now, such as `10m` or `1h 30m ago`.
@@ -158,7 +163,7 @@ impl FromStr for At {
         if let Ok(id) = text.parse() {
             return Ok(Self::Point(id));
         }
-        let expected = "a time with its zone, such as `2026-12-30T14:04Z` or `15:04+01:00`, a duration such as `10m`, the id of a point, or `latest`";
+        let expected = "a time with its zone, such as `2026-12-30T14:04Z` or, if it has passed today, `15:04+01:00`, a duration such as `10m`, the id of a point, or `latest`";
         let now = SystemTime::now();
         time_in(text, now)
             .or_else(|| ago_in(text, now))
@@ -242,6 +247,14 @@ mod tests {
         {
             assert_eq!(read(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_time_without_a_date_must_have_passed() {
+        let now = humantime::parse_rfc3339("2026-12-31T00:10:00Z").unwrap();
+        let is_read = |text| time_in(text, now).is_some();
+        assert_eq!(["23:50Z", "00:11 UTC", "01:11+01"].map(is_read), [false; 3]);
+        assert_eq!(["00:10Z", "23:05-01", "2026-12-31T23:50Z"].map(is_read), [true; 3]);
     }
 
     #[test]
