@@ -140,3 +140,12 @@ fn other_spellings_send_the_same_request() {
         assert_eq!(request(one), request(other));
     }
 }
+
+#[test]
+fn an_id_that_fits_into_no_url_is_refused() {
+    let mock = Mock::new([problem(409, "no")]);
+    for id in ["a".repeat(70_000), "é".repeat(12_000)] {
+        let ran = mock.run(&["entity", "account", &id]);
+        assert!(ran.code == 2 && ran.err.contains("too long"), "{ran:?}");
+    }
+}

@@ -22,6 +22,9 @@ use super::progress::Progress;
 use crate::output::{self, Exit, Failure, Text, print};
 use crate::times;
 
+/// The library panics at a URL of 64 KiB. The admin service refuses much shorter ones.
+const URL_PATH_BYTES_MAX: usize = 60_000;
+
 /// The largest answer of a node that the commands read.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
@@ -186,8 +189,16 @@ impl Admin {
         self.addresses.choose(move |url| probe(&agent, url, &token))
     }
 
-    /// Returns the URL of a path on the chosen node.
-    fn url_of(&self, path: &str) -> Result<String, Failure> {
+    /// Returns the URL of a path on the chosen node. Fails if it would be too long with this query.
+    fn url_of(&self, path: &str, query: &[(&str, &str)]) -> Result<String, Failure> {
+        let texts = query.iter().flat_map(|(name, value)| [*name, *value, "&"]);
+        let encoded_bytes = |byte: u8| if byte.is_ascii_alphanumeric() { 1 } else { 3 };
+        if path.len() + texts.flat_map(str::bytes).map(encoded_bytes).sum::<usize>() > URL_PATH_BYTES_MAX {
+            return Err(
+                Exit::Usage.because("cannot make the request: an id or another argument is too long; shorten it")
+            );
+        }
+
         Ok(format!("{}/api/v1/{path}", self.choose()?))
     }
 
@@ -213,7 +224,7 @@ impl Admin {
     }
 
     fn get_once<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
-        let request = self.agent.get(self.url_of(path)?).query_pairs(query.iter().copied());
+        let request = self.agent.get(self.url_of(path, query)?).query_pairs(query.iter().copied());
         let response = request.header("authorization", format!("Bearer {}", self.token)).call();
         // Each admin service has these paths, unless a key is asked for. Exit code 1 would say that the cluster is degraded.
         let must_exist = matches!(path, "cluster" | "stuck") && query.iter().all(|(name, _)| *name != "key");
@@ -226,7 +237,7 @@ impl Admin {
     }
 
     pub(super) fn post<T: DeserializeOwned>(&self, path: &str, body: &serde_json::Value) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(self.url_of(path)?).content_type("application/json");
+        let request = self.agent.post(self.url_of(path, &[])?).content_type("application/json");
         self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
     }
 
@@ -237,7 +248,7 @@ impl Admin {
         query: &[(&str, &str)],
         lines: &[u8],
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(self.url_of(path)?).query_pairs(query.iter().copied());
+        let request = self.agent.post(self.url_of(path, query)?).query_pairs(query.iter().copied());
         let request = request.content_type("application/x-ndjson");
         self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(lines))
     }
@@ -249,7 +260,7 @@ impl Admin {
         query: Option<&[(&str, &str)]>,
         wait: Duration,
     ) -> Result<impl BufRead + use<>, Failure> {
-        let url = self.url_of(path)?;
+        let url = self.url_of(path, query.unwrap_or_default())?;
         let token = format!("Bearer {}", self.token);
         let response = match query {
             Some(query) => {
@@ -271,7 +282,7 @@ impl Admin {
         query: &[(&str, &str)],
         wait: Duration,
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.get(self.url_of(path)?).query_pairs(query.iter().copied());
+        let request = self.agent.get(self.url_of(path, query)?).query_pairs(query.iter().copied());
         let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
         self.with_progress(|| self.answer(request.call()))
     }
@@ -283,7 +294,7 @@ impl Admin {
         body: &serde_json::Value,
         wait: Duration,
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(self.url_of(path)?).content_type("application/json");
+        let request = self.agent.post(self.url_of(path, &[])?).content_type("application/json");
         let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
         self.with_progress(|| self.answer(request.send(body.to_string())))
     }
@@ -296,7 +307,7 @@ impl Admin {
         lines: &str,
         wait: Duration,
     ) -> Result<impl BufRead + use<>, Failure> {
-        let request = self.agent.post(self.url_of(path)?).query_pairs(query.iter().copied());
+        let request = self.agent.post(self.url_of(path, query)?).query_pairs(query.iter().copied());
         let request =
             request.content_type("application/x-ndjson").header("authorization", format!("Bearer {}", self.token));
         self.reader(self.waiting(request, wait).send(lines))
