@@ -198,8 +198,8 @@ mod tests {
     use super::*;
     use crate::body::{Budget, read_json};
     use crate::meters::ServerMeters;
+    use crate::server::Handler;
     use crate::server::activity::Activity;
-    use crate::server::requests::Handler;
 
     const GET: &str = "GET / HTTP/1.1\r\n\r\n";
 

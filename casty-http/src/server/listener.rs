@@ -15,9 +15,10 @@ use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::Handler;
 use super::activity::{Activity, Shared};
 use super::connection;
-use super::requests::{Handler, Requests};
+use super::requests::Requests;
 use super::tls::Certificate;
 use crate::meters::ServerMeters;
 

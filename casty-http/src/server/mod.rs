@@ -3,6 +3,7 @@
 mod activity;
 mod connection;
 mod listener;
+mod refusals;
 mod requests;
 mod stopping;
 mod streams;
@@ -27,7 +28,6 @@ use tokio::net::TcpListener;
 use tower_service::Service;
 
 use self::listener::Connections;
-use self::requests::Handler;
 pub use self::stopping::Stopping;
 use crate::api::PREFER;
 use crate::body::Body;
@@ -39,6 +39,9 @@ const HTTP_CONNECTIONS_MAX: usize = 16_384;
 
 /// The most connections that wait to be accepted. When a node stops, all its browsers reconnect to the others at once.
 const HTTP_BACKLOG_MAX: i32 = 4_096;
+
+/// A service whose type is erased.
+type Handler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, axum::response::Response> + Send + Sync>;
 
 /// Serves HTTP/1.1, HTTP/2 and WebSockets, with limits on connections, headers and the time that a client may take.
 ///

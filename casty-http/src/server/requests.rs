@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use futures_util::future::BoxFuture;
-use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST, VARY};
+use futures_util::FutureExt;
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, COOKIE, HOST};
 use http::{HeaderValue, Method, Request, StatusCode, Version};
 use http_body::Body as _;
 use hyper::body::Incoming;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::Stopping;
 use super::activity::{ObservedBody, OpenRequest, TimedBody};
+use super::refusals::{readable_refusal, with_cors_of};
+use super::{Handler, Stopping};
 use crate::api::{EVENT_STREAM, Refusal};
 use crate::body::Body;
 use crate::meters::ServerMeters;
@@ -23,9 +24,6 @@ const HTTP2_REQUESTS_MAX: usize = 4_096;
 
 /// One in this many connections is kept free of streams and sockets, so that ordinary requests still pass.
 const RESERVED_SHARE: usize = 8;
-
-/// A service whose type is erased.
-pub(super) type Handler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response> + Send + Sync>;
 
 /// The part of a server that its connections share.
 pub(super) struct Requests {
@@ -73,11 +71,15 @@ impl Requests {
         }
         // A failed probe would have the node restarted, although only its callers are too many. A router may nest the probes.
         let is_probe = matches!(request.uri().path().rsplit('/').next(), Some("livez" | "readyz"));
-        let refuse = |what, limit| refusal.respond(Problem::at_limit(what, limit));
-        let mut response = match (self.exceeded, &place) {
-            (Some(limit), _) if !is_probe => refuse("accept the connection", Limit::Connections(limit)),
-            (_, Some(Err(_))) if !is_probe => refuse("accept the request", Limit::Requests(HTTP2_REQUESTS_MAX)),
-            _ => (self.handler)(request).await,
+        let problem = match (self.exceeded, &place) {
+            _ if is_probe => None,
+            (Some(limit), _) => Some(Problem::at_limit("accept the connection", Limit::Connections(limit))),
+            (_, Some(Err(_))) => Some(Problem::at_limit("accept the request", Limit::Requests(HTTP2_REQUESTS_MAX))),
+            _ => None,
+        };
+        let mut response = match problem {
+            Some(problem) => readable_refusal(&self.handler, request, refusal.respond(problem)).boxed().await,
+            None => (self.handler)(request).await,
         };
 
         let mut length = Length::of(&method, &response);
@@ -134,16 +136,6 @@ impl Length {
             _ => Self::Answer,
         }
     }
-}
-
-/// Lets the pages that could have read a response read the refusal that replaces it.
-fn with_cors_of(replaced: &Response, mut refusal: Response) -> Response {
-    for (name, value) in replaced.headers() {
-        if name == VARY || name.as_str().starts_with("access-control-") {
-            refusal.headers_mut().append(name, value.clone());
-        }
-    }
-    refusal
 }
 
 /// Gives a request one header `Host` and one header `Cookie`, as services expect them (RFC 9113, 8.2.3 and 8.3.1).

@@ -122,6 +122,36 @@ async fn connections_beyond_the_limit_are_refused_until_one_closes_but_probes_pa
 }
 
 #[tokio::test]
+async fn only_a_listed_page_can_read_the_refusal_of_its_connection() {
+    let gate = Arc::new(Barrier::new(2));
+    let in_handler = gate.clone();
+    let hang = async move || {
+        in_handler.wait().await;
+        std::future::pending::<()>().await
+    };
+    let (_node, accounts) = bank::start(bank::config()).await;
+    let api = Api::new(Auth::none()).add(routes(&accounts)).allow_origins(["https://shop.example"]);
+    let router = Router::new().route("/hang", get(hang)).fallback_service(api);
+    let served = Served::new(bind().await.connections_max(1), router);
+    let mut busy = Connection::open(served.address).await;
+    busy.send(&request("GET /hang", &[], "")).await;
+    gate.wait().await;
+
+    let listed = "origin: https://shop.example";
+    for (target, headers, status, is_readable) in [
+        ("GET /account/ann/balance", &[listed][..], 503, true),
+        ("GET /account/ann/balance", &[listed, "accept: text/event-stream"], 200, true),
+        ("POST /account/ann/deposit", &[listed, JSON], 503, true),
+        ("OPTIONS /account/ann/deposit", &[listed, "access-control-request-method: POST"], 204, true),
+        ("GET /account/ann/balance", &["origin: https://other.example"], 503, false),
+    ] {
+        let response = call(served.address, target, headers, "").await;
+        let has_permission = response.headers.contains_key("access-control-allow-origin");
+        assert_eq!((response.status, has_permission), (status, is_readable), "{target} {headers:?}");
+    }
+}
+
+#[tokio::test]
 async fn at_the_limit_a_new_connection_replaces_the_one_that_is_idle_for_longest() {
     let served = Served::new(bind().await.connections_max(2), echo());
     let mut first = Connection::open(served.address).await;
