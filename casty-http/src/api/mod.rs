@@ -18,6 +18,7 @@ mod places;
 mod route;
 mod routes;
 mod runs;
+mod span;
 mod wanted;
 
 use std::any::{Any, TypeId};
@@ -35,7 +36,7 @@ use bytes::Bytes;
 use casty::actor::Registered;
 use casty::cluster::{Propagator, TraceContext, with_caller};
 use casty::durable::Key;
-use casty::text::{label, line};
+use casty::text::line;
 use casty::{AskError, BoxError};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -44,8 +45,7 @@ use http::{HeaderMap, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
-use tracing::field::Empty;
-use tracing::{Instrument, Span};
+use tracing::Instrument;
 
 use self::auth::CallParts;
 pub use self::auth::{Auth, Call, Denied};
@@ -316,7 +316,10 @@ impl Config {
         let target = self.find(&head);
         let refusal = Refusal::of(&head.headers);
         let origin = self.origins.find(&head.headers);
-        let span = span(&head, target.as_ref().ok());
+        let span = match &target {
+            Ok(Target::Entity { route, .. }) => span::of_request(&head.method, Some(route)),
+            _ => span::of_request(&head.method, None),
+        };
         if let Some(propagator) = &self.propagator
             && let Some(parent) = trace_context(&head.headers)
         {
@@ -336,7 +339,7 @@ impl Config {
             };
             let mut response = response.unwrap_or_else(|problem| refusal.respond(problem));
             self.origins.permit(origin, response.headers_mut());
-            own_span.record("status", response.status().as_u16());
+            span::record_status(&own_span, response.status());
             Ok(response.map(Body))
         }
         .instrument(span)
@@ -445,23 +448,6 @@ impl Config {
     fn document(&self) -> Response {
         json_response(StatusCode::OK, self.document.get_or_init(|| openapi::document(self).to_string().into()).clone())
     }
-}
-
-/// Returns the span of a request. It leaves out the id, which can be personal.
-fn span(head: &Parts, target: Option<&Target>) -> Span {
-    let route = match target {
-        Some(Target::Entity { route, .. }) => Some(route),
-        _ => None,
-    };
-    tracing::info_span!(
-        target: "casty_http::api",
-        "request",
-        otel.kind = "server",
-        method = %label(&head.method),
-        entity_type = route.map(|route| tracing::field::display(label(&route.entity_type))),
-        message_type = route.and_then(|route| route.message_type),
-        status = Empty,
-    )
 }
 
 fn trace_context(headers: &HeaderMap) -> Option<TraceContext> {

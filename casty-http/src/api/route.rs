@@ -194,6 +194,12 @@ impl Route {
         }
     }
 
+    /// Returns its path for people, with placeholders instead of ids.
+    pub(super) fn template(&self) -> String {
+        let run = if self.has_run() { "/{run}" } else { "" };
+        format!("/{}/{{id}}/{}{run}", label(&self.entity_type), label(&self.name))
+    }
+
     pub(super) fn method(&self) -> Method {
         match self.action {
             Action::Post(_) => Method::POST,
@@ -330,8 +336,7 @@ fn has_type(schema: &Value, name: &str) -> bool {
 
 impl fmt::Debug for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let run = if self.has_run() { "/{run}" } else { "" };
-        write!(f, "{} /{}/{{id}}/{}{run}", self.method(), label(&self.entity_type), label(&self.name))
+        write!(f, "{} {}", self.method(), self.template())
     }
 }
 

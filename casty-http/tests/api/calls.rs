@@ -168,7 +168,11 @@ async fn a_request_has_one_span_without_the_id() {
     bank.post("/traced/private-id/crash", &[], "").await.problem();
 
     let log = log.text();
-    let span = r#"request{otel.kind="server" method=POST entity_type=traced message_type="bank::Crash" status=500}"#;
+    let span = concat!(
+        r#"request{otel.kind="server" method=POST entity_type=traced message_type="bank::Crash" "#,
+        r#"otel.name=POST /traced/{id}/crash http.request.method="POST" http.route=/traced/{id}/crash "#,
+        r#"status=500 http.response.status_code=500 otel.status_code="error" error.type="500"}"#,
+    );
     assert_eq!(log.matches(span).count(), 1, "{log}");
     assert!(
         log.contains("a call over HTTP failed route=POST /traced/{id}/crash error=") && !log.contains("private-id"),

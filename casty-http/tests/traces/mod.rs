@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 static SUBSCRIBER: Once = Once::new();
 
 const WHOLE: [&str; 9] = [
-    "request",
+    "POST /account/{id}/equal",
     "  ask account/bank::Equal",
     "    serve account/bank::Equal",
     "      handler",
