@@ -31,6 +31,8 @@ export function launch() {
 export async function newTab(browser, options) {
   const page = await browser.newPage({ viewport: DESKTOP, timezoneId: 'UTC', ...options });
   page.setDefaultTimeout(WAIT_MS);
+  // Without HTTPS, only pages at localhost have this function.
+  await page.addInitScript('delete Crypto.prototype.randomUUID');
   /** @type {string[]} */
   const errors = [];
   page.on('pageerror', (error) => errors.push(String(error.stack)));

@@ -24,13 +24,16 @@ export async function post(route, message, headers) {
   }
 }
 
+/** Returns 128 random bits. `crypto.randomUUID` is missing on pages without HTTPS. */
+const randomKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+
 /**
  * Retries a write until the room answers. All tries have one idempotency key, so the room applies it once.
  * @param {string} route @param {object} message
  * @returns {Promise<{ error?: string, detail: string } | undefined>} the problem, if the write was rejected
  */
 export async function write(route, message) {
-  const headers = { 'Idempotency-Key': crypto.randomUUID() };
+  const headers = { 'Idempotency-Key': randomKey() };
   for (;;) {
     const response = await post(route, message, headers);
     if (response && ![408, 502, 503, 504].includes(response.status)) {

@@ -1,6 +1,6 @@
 // Shows the live map of the show that is on sale, and the visitor's purchase and tickets.
 
-import { Refusal, buy, cancel, path, statusOf } from './shop.js';
+import { Refusal, buy, cancel, path, randomKey, statusOf } from './shop.js';
 
 /** @import { Purchase, SeatMap } from './shop.js' */
 /** @typedef {Purchase & { order: string, isRefunded?: boolean }} Ticket */
@@ -24,7 +24,7 @@ const ARROWS = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -ROW_SEATS, ArrowDown: R
 
 /** This survives a reload, so an interrupted purchase goes on. @type {{ customer: string, purchase: Purchase | null, tickets: Ticket[] }} */
 const visitor = JSON.parse(sessionStorage.getItem('visitor') ?? 'null')
-  ?? { customer: `guest-${crypto.randomUUID().slice(0, 8)}`, purchase: null, tickets: [] };
+  ?? { customer: `guest-${randomKey().slice(0, 8)}`, purchase: null, tickets: [] };
 
 let show = '';
 /** @type {SeatMap} */
@@ -217,7 +217,7 @@ function followWhileVisible() {
 }
 
 byId('buy').addEventListener('click', () => {
-  if (chosen !== null) complete({ key: crypto.randomUUID(), show, seat: chosen, cents: map.cents });
+  if (chosen !== null) complete({ key: randomKey(), show, seat: chosen, cents: map.cents });
 });
 document.addEventListener('visibilitychange', followWhileVisible);
 followWhileVisible();

@@ -9,6 +9,10 @@ const RETRY_MS = 500;
 
 const pause = () => new Promise((resolve) => setTimeout(resolve, RETRY_MS));
 
+/** Returns 128 random bits. `crypto.randomUUID` is missing on pages without HTTPS. */
+export const randomKey = () =>
+  Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, '0')).join('');
+
 /** A final answer of the shop. The message is a variant of `Refused`, or the text of a problem. */
 export class Refusal extends Error {}
 
@@ -61,7 +65,7 @@ export const statusOf = (order) => /** @type {Promise<Status>} */ (insist(path('
 
 /** Cancels an order, and waits for the end of that run. With the same key, each request means the same run. @param {string} order */
 export async function cancel(order) {
-  const key = crypto.randomUUID();
+  const key = randomKey();
   while ((await post(path('order', order, 'cancel'), key, {}, { Prefer: 'wait=20' })).state === 'running') await pause();
 }
 
