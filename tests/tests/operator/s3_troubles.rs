@@ -182,4 +182,9 @@ fn a_profile_gives_the_keys_unless_the_variables_do() {
     casty.env("HTTPS_PROXY", endpoint).output().unwrap();
     let seen = bucket.take_requests().concat();
     assert!(seen.starts_with("GET /backups"), "the endpoint of the profile is ignored: {seen}");
+
+    // PowerShell writes UTF-16.
+    folder.write(".aws/config", b"\xff\xfe[\0");
+    let error = String::from_utf8(casty.output().unwrap().stderr).unwrap();
+    assert!(error.contains("save it as UTF-8"), "{error}");
 }

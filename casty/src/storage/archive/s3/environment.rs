@@ -1,8 +1,9 @@
 //! The settings for S3, from the variables that begin with `AWS_`, and from a profile of Amazon's tools.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
 use std::path::PathBuf;
-use std::{env, fs, io};
+use std::{env, fs};
 
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use ureq::http::Uri;
@@ -115,14 +116,17 @@ fn with_profile(mut builder: AmazonS3Builder, needs_keys: bool) -> Result<Amazon
 }
 
 /// Reads the file that a variable names, or else the one with this name in `~/.aws`. A missing file counts as empty, and so does an
-/// optional one in `~/.aws` that cannot be read.
+/// optional one in `~/.aws` that this user may not read.
 fn read_file(name_of_variable: &str, name: &str, is_optional: bool) -> Result<String, ArchiveError> {
     let in_home = || Some(env::home_dir()?.join(".aws").join(name));
     let Some(path) = variable(name_of_variable).map(PathBuf::from).or_else(in_home) else { return Ok(String::new()) };
     match fs::read_to_string(path) {
         Ok(text) => Ok(text),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-        Err(_) if is_optional && variable(name_of_variable).is_none() => Ok(String::new()),
+        // The home directory of a service can be `/dev/null`.
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(String::new()),
+        Err(error) if error.kind() == PermissionDenied && is_optional && variable(name_of_variable).is_none() => {
+            Ok(String::new())
+        }
         Err(error) => Err(ArchiveError::invalid(format_args!(
             "cannot read the file `{name}` of Amazon's tools: {error}; make it readable, and save it as UTF-8"
         ))),
