@@ -326,3 +326,15 @@ withMock('an entity without state still lists its runs', async (mock) => {
   await tick(5);
   await sees(page, '.entity', 'Not found');
 });
+
+withMock('an id with unbalanced marks of direction does not reverse the text after it', async (mock) => {
+  mock.runs = [{ ...run(1, 'open'), id: 'a\u202eb\u2066c' }];
+  await open(mock, 'inspect', '#/runs');
+  const id = page.locator('.stuck bdi').first();
+  const [first, second] = await id.evaluate((element) => {
+    const letters = ['x', 'y'].map((textContent) => Object.assign(document.createElement('span'), { textContent }));
+    element.after(...letters);
+    return letters.map((letter) => letter.getBoundingClientRect().left);
+  });
+  assert(first < second, `the second letter is at ${second}, before the first at ${first}`);
+});

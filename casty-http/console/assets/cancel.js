@@ -5,6 +5,7 @@ import { affected, ask } from './dialog.js';
 import { isOlderForm, label, numberedStep, runLabel } from './flows.js';
 import { number, plural, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
+import { bdi } from './parts.js';
 import { hasRole, run, runs, toast } from './store.js';
 
 const REQUEST_MS = 120_000;
@@ -17,10 +18,10 @@ const FINAL = html`<b>You cannot take this back.</b>`;
 const mayBeCancelled = ({ state }) => state === 'queued' || state === 'open';
 
 /** @param {RunName & { flow: string }} of */
-const named = (of) => html`${unqualified(of.flow)} ${runLabel(of)} of ${of.type}/<bdi>${of.id}</bdi>`;
+const named = (of) => html`${unqualified(of.flow)} ${runLabel(of)} of ${of.type}/${bdi(of.id)}`;
 
 /** @param {StepDetails} step */
-const effect = (step) => html`${numberedStep(step)} ${step.target_type && html`${step.target_type}/<bdi>${step.target_id}</bdi>`}`;
+const effect = (step) => html`${numberedStep(step)} ${step.target_type && html`${step.target_type}/${bdi(step.target_id)}`}`;
 
 /** @param {RunDetails} read */
 const pauseHint = (read) =>

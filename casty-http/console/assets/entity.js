@@ -5,7 +5,7 @@ import { runs } from './flows.js';
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, copy, empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
+import { REPLICAS, bdi, copy, empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
 import { entitiesLink, nodeLink, route, runLink } from './route.js';
 import { relatedRuns } from './runs.js';
 import { audit, changed, entity, hasRole, matches, oldestRun, remainingRuns, stuck } from './store.js';
@@ -28,7 +28,7 @@ export function entityView(report, type, id) {
   return html`
     <a class="back" href=${entitiesLink({ type, prefix, after })}>${icon('back')}All entities</a>
     <div class="title">
-      <h1 class=${type.length + id.length > 60 ? 'long' : ''}><span class="dim">${type} /</span> <bdi>${id}</bdi></h1>
+      <h1 class=${type.length + id.length > 60 ? 'long' : ''}><span class="dim">${type} /</span> ${bdi(id)}</h1>
       ${
         value &&
         html`

@@ -32,12 +32,8 @@ export function duration(ms) {
   const counts = [s / 86_400, (s / 3600) % 24, (s / 60) % 60, s % 60].map(Math.floor);
   const parts = counts.map((count, i) => count && `${count} ${['d', 'h', 'min', 's'][i]}`);
   const first = parts.findIndex(Boolean);
-  return first < 0
-    ? '0 s'
-    : parts
-        .slice(first, first + 2)
-        .filter(Boolean)
-        .join(' ');
+  const largest = parts.slice(first, first + 2).filter(Boolean);
+  return largest.join(' ') || '0 s';
 }
 
 /** Returns the time of day, or the date if that was long ago. @param {number} ms */

@@ -1,6 +1,6 @@
 // Keeps the samples of the charts, and turns the cumulative histograms of the last minute's reports into percentiles.
 
-export const HOUR_MS = 3_600_000;
+const HOUR_MS = 3_600_000;
 const RECENT_MS = 60_000;
 /** The newest samples are read again, because the figures of a slow node arrive late. */
 const REREAD_PERIODS = 2;

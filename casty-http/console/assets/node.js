@@ -4,7 +4,7 @@ import { SERIES, charts } from './charts.js';
 import { bytes, clock, duration, number, plural } from './format.js';
 import { groupTitle } from './groups.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, fact, firstOf, head, icon, notice, prose, swatch } from './parts.js';
+import { REPLICAS, bdi, fact, firstOf, head, icon, notice, prose, swatch } from './parts.js';
 import { route } from './route.js';
 
 /** @param {Cluster} report */
@@ -16,7 +16,7 @@ export function nodeView(report) {
   const cores = node?.process?.cores;
   return html`
     <a class="back" href="#/">${icon('back')}Overview</a>
-    <div class="title"><h1 class=${id.length > 60 ? 'long' : ''}><span class="dim">Node</span> <bdi>${id}</bdi></h1></div>
+    <div class="title"><h1 class=${id.length > 60 ? 'long' : ''}><span class="dim">Node</span> ${bdi(id)}</h1></div>
     ${
       node
         ? summary(node, report.time_ms)

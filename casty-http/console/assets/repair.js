@@ -5,6 +5,7 @@ import { affected, ask } from './dialog.js';
 import { number, plural, sentence } from './format.js';
 import { stuckList } from './json.js';
 import { html, nothing } from './lit-html.js';
+import { bdi } from './parts.js';
 import { query, runLink } from './route.js';
 import { changed, entity, hasRole, stuck, toast } from './store.js';
 
@@ -72,7 +73,7 @@ async function confirmDiscard(all, opener) {
   const rest = all.length - items.length;
   const [{ key, cause, kind, message }] = items;
   const line = (/** @type {Stuck} */ item) => html`
-    ${item.type}/<bdi>${item.id}</bdi> ${item.target_type ? html`to ${item.target_type}/<bdi>${item.target_id}</bdi>` : html`<code>${item.name}</code>`}
+    ${item.type}/${bdi(item.id)} ${item.target_type ? html`to ${item.target_type}/${bdi(item.target_id)}` : html`<code>${item.name}</code>`}
     ${content(item)}`;
   ask({
     opener,

@@ -4,7 +4,7 @@ import { runActions } from './cancel.js';
 import { isOlderForm, label, numberedStep, runLabel, runState, timeLeft } from './flows.js';
 import { clock, duration, elapsed, number, plural, sentence, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, roleTooLow } from './parts.js';
+import { bdi, empty, entityLink, fact, failure, firstOf, head, icon, notice, pauses, prose, roleTooLow } from './parts.js';
 import { runsLink } from './route.js';
 import { hasRole, run } from './store.js';
 import { startedBy, startedRuns, story } from './story.js';
@@ -55,7 +55,7 @@ function details(read, report) {
       ${fact('State', read.is_paused && ended === null ? html`<span class="pill degraded">${label(read.state)}, paused</span>` : runState(read.state))}
       ${fact('Entity', entityLink(read.type, read.id))}
       ${startedBy(read)}
-      ${read.caller && fact('Caller', html`<bdi>${read.caller}</bdi>`)}
+      ${read.caller && fact('Caller', bdi(read.caller))}
       ${fact('Started', timestamp(read.began_ms, now))}
       ${ended === null ? nothing : fact('Finished', timestamp(ended, now), `after ${elapsed(ended - read.began_ms)}`)}
       ${ended === null && deadline !== null ? fact('Deadline', deadline > now ? `in ${duration(deadline - now)}` : 'passed') : nothing}
@@ -135,7 +135,7 @@ function items({ items: counts, kind, number: place }) {
     html`<small class=${state === 'open' || state === 'ended' ? '' : 'error'}>${label(state)}: ${
       kind === 'calls'
         ? entityLink(type, id, `item ${place} ${i}`)
-        : html`<a href=${runsLink({ type, id })} data-key="item ${place} ${i}">the runs of ${type}/<bdi>${id}</bdi></a>`
+        : html`<a href=${runsLink({ type, id })} data-key="item ${place} ${i}">the runs of ${type}/${bdi(id)}</a>`
     }</small>`;
   return html`<p>${[plural(counts.total, 'item'), ...kinds.map((name) => `${number(counts[name])} ${label(name)}`)].join(', ')}</p>${shown.map(line)}${more}`;
 }

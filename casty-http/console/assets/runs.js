@@ -4,7 +4,7 @@ import { cancelAll } from './cancel.js';
 import { flowName, label, runLabel, runState } from './flows.js';
 import { elapsed, plural, timestamp, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, entityLink, failure, firstOf, icon, onSubmit, roleTooLow } from './parts.js';
+import { bdi, empty, entityLink, failure, firstOf, icon, onSubmit, roleTooLow } from './parts.js';
 import { runLink, runsLink, runsQuery } from './route.js';
 import { hasRole, runs } from './store.js';
 /** @import { Query } from './route.js' */
@@ -49,7 +49,7 @@ function filters() {
 function parentFilter({ parent_type: type, parent_id: id, parent_run: run, ...others }) {
   if (!type || !run) return nothing;
   const parent = { type, id: id ?? '', run };
-  return html`<p class="lede">Started by <a href=${runLink(parent)}>a run of ${type}/<bdi>${id}</bdi></a>.
+  return html`<p class="lede">Started by <a href=${runLink(parent)}>a run of ${type}/${bdi(id)}</a>.
     <a href=${runsLink(others)}>Remove this filter</a></p>`;
 }
 

@@ -3,7 +3,7 @@
 import { isOlderForm, stepInText, timeLeft } from './flows.js';
 import { duration, plural, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { entityLink, fact, head, prose } from './parts.js';
+import { bdi, entityLink, fact, head, prose } from './parts.js';
 import { childrenOf, runLink } from './route.js';
 import { relatedRuns } from './runs.js';
 import { changed, children, listsChildren, state } from './store.js';
@@ -15,7 +15,7 @@ export function startedBy({ started_by: origin, parent }) {
   const run = parent ?? origin?.run;
   const handler = origin?.handler && html`via <code title=${origin.handler}>${unqualified(origin.handler)}</code>`;
   if (run) {
-    const link = html`<a href=${runLink(run)} data-key="parent">a run of ${run.type}/<bdi>${run.id}</bdi></a>`;
+    const link = html`<a href=${runLink(run)} data-key="parent">a run of ${run.type}/${bdi(run.id)}</a>`;
     return fact('Started by', link, parent ? '(parent)' : handler);
   }
   if (!origin) return nothing;
