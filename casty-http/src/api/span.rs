@@ -1,5 +1,7 @@
 //! The span of a request, by OpenTelemetry's conventions for HTTP servers. It leaves out the path, whose id can be personal.
 
+use std::cell::LazyCell;
+
 use casty::text::label;
 use http::{Method, StatusCode};
 use tracing::Span;
@@ -12,8 +14,10 @@ const KNOWN_METHODS: [&str; 9] = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNE
 
 pub(super) fn of_request(method: &Method, route: Option<&Route>) -> Span {
     let known_method = || KNOWN_METHODS.into_iter().find(|known| method == *known);
-    let name = || match route {
-        Some(route) => format!("{method} {}", route.template()),
+    // A disabled span formats nothing.
+    let template = LazyCell::new(|| route.map(Route::template));
+    let name = || match &*template {
+        Some(template) => format!("{method} {template}"),
         None => known_method().unwrap_or("HTTP").to_owned(),
     };
     tracing::info_span!(
@@ -27,7 +31,7 @@ pub(super) fn of_request(method: &Method, route: Option<&Route>) -> Span {
         otel.name = %name(),
         otel.status_code = Empty,
         http.request.method = known_method().unwrap_or("_OTHER"),
-        http.route = route.map(|route| display(route.template())),
+        http.route = template.as_ref().map(display),
         http.response.status_code = Empty,
         "error.type" = Empty,
     )
