@@ -9,6 +9,7 @@ use super::error::Source;
 use super::keys::{AcknowledgeBy, Address, DiscoveryKeys, Keys, Preset, TOP, TlsKeys};
 use super::paths::{check_archive, check_folder, read_file};
 use super::reading::Reading;
+use super::secret_files::{restart_check, without_line_break};
 use super::{parse, spelling};
 use crate::client::ClientConfig;
 use crate::entity::Acknowledge;
@@ -32,6 +33,9 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
     if let Some(folder) = &keys.data_dir {
         check_folder(reading, "data_dir", folder);
     }
+    // A variable with the secret itself overrides the file.
+    let secret_file = keys.secret_file.clone().filter(|_| keys.secret.is_none());
+    let keys_file = keys.archive_keys_file.clone().filter(|_| keys.archive_keys.is_none());
     config.archive = archive(reading, &keys, config.archive);
     for (key, value) in reading.section::<BTreeMap<String, String>>("metadata").unwrap_or_default() {
         config = config.metadata(key, value);
@@ -84,6 +88,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
     }
     config.tls = tls(reading, config.tls);
     config.discovery = discovery(reading).or(config.discovery);
+    config.restart_check = restart_check(&config, secret_file, keys_file);
 
     let mut durability = keys.durability.map_or_else(|| config.effective_replication(), preset);
     set! { durability:
@@ -184,8 +189,7 @@ fn secret(reading: &mut Reading<'_>, key: &str, value: Option<String>, file: Opt
     if let [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, _, 0, ..] = *bytes {
         reading.warn(&file_key, "the file starts with a byte-order mark, which counts as a part of the secret");
     }
-    let secret = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
-    Some(secret.strip_suffix(b"\r").unwrap_or(secret).to_vec())
+    Some(without_line_break(&bytes).to_vec())
 }
 
 fn archive(reading: &mut Reading<'_>, keys: &Keys, of_program: Option<Archive>) -> Option<Archive> {

@@ -42,6 +42,7 @@ pub mod parse;
 mod paths;
 mod reader;
 mod reading;
+mod secret_files;
 mod spelling;
 mod units;
 

@@ -63,8 +63,8 @@ pub(crate) use cluster::bootstrap::{Charter, Founder, Terms};
 pub(crate) use cluster::meta::archive as archived;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::meta::{Command, Verdict};
-pub(crate) use config::WINDOW_MIN;
 pub use config::{ConfigError, NodeConfig};
+pub(crate) use config::{RestartCheck, WINDOW_MIN};
 #[cfg(feature = "sim")]
 pub(crate) use control::ControlMessage;
 pub(crate) use control::decode_control;

@@ -8,7 +8,9 @@ use std::time::Duration;
 use casty::archive::Archive;
 use casty::cluster::{Acknowledge, Client, ClientConfig, Compression, DnsDiscovery, Durability, Node, NodeConfig, Tls};
 use casty::config::{Settings, SettingsError};
+use casty::monitor::{FindingKind, Status};
 use casty::storage::Fsync;
+use casty_tests::health::{finding, has, health_with};
 
 use super::{Folder, errors, load, without_folder};
 
@@ -350,5 +352,33 @@ async fn a_node_and_a_client_start_from_one_file() {
     let variables = [("CASTY_CONFIG", path.to_str().unwrap()), ("CASTY_SEEDS", &address), ("CASTY_SECRET", SECRET)];
     let config = Settings::load_from(None, variables).unwrap().client(ClientConfig::new([""; 0]));
     Client::connect(config.unwrap()).await.unwrap().shutdown().await;
+    node.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_status_is_degraded_while_a_file_lacks_the_secret_or_the_key_that_the_node_uses() {
+    let folder = Folder::new();
+    let next_secret = "the secret after the rotation";
+    let [key, next_key] = ["1", "2"].map(|digit| digit.repeat(64));
+    folder.write("secret", SECRET);
+    folder.write("second", next_secret);
+    folder.write("keys", &key);
+    fs::create_dir(folder.path("archive")).unwrap();
+    let file = "secret_file = 'FOLDER/secret'\nsecond_secret_file = 'FOLDER/second'\n\
+                archive = 'FOLDER/archive'\narchive_keys_file = 'FOLDER/keys'";
+    let node = Node::start(folder.load(file, &[]).node(NodeConfig::new("127.0.0.1:0")).unwrap()).await.unwrap();
+    node.ready().await.unwrap();
+
+    for (name, setting, wrong, right) in [
+        ("secret", "`secret_file`", "a secret that nobody knows", format!("{SECRET}\n")),
+        ("keys", "`archive_keys_file`", &next_key, format!("{next_key}\n{key}")),
+        ("secret", "`secret_file`", "", next_secret.to_owned()),
+    ] {
+        folder.write(name, wrong);
+        let remedy = finding(&node, Status::Degraded, FindingKind::NodeCannotRestart).await.remedy;
+        assert!(remedy.contains(setting) && !remedy.contains("nobody knows"), "{remedy}");
+        folder.write(name, right);
+        health_with(&node, |health| !has(health, FindingKind::NodeCannotRestart)).await;
+    }
     node.shutdown().await;
 }

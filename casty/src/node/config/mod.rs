@@ -31,6 +31,9 @@ use crate::raft::RaftSettings;
 use crate::storage::archive::Archive;
 use crate::storage::{DataFolder, EntityStore, MemoryBudget, MemoryStores, Stores};
 
+/// Reads files, and returns why the node should not be started again with them.
+pub(crate) type RestartCheck = Arc<dyn Fn() -> Option<&'static str> + Send + Sync>;
+
 /// The name of a cluster that has no other.
 pub(super) const DEFAULT_NAME: &str = "casty";
 
@@ -77,10 +80,11 @@ pub struct NodeConfig {
     pub(super) audit_keep: Duration,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) tls: Option<Tls>,
-    pub(super) secret: Option<Secret>,
+    pub(crate) secret: Option<Secret>,
     pub(super) client_secret: Option<Secret>,
-    pub(super) second_secret: Option<Secret>,
+    pub(crate) second_secret: Option<Secret>,
     pub(super) second_client_secret: Option<Secret>,
+    pub(crate) restart_check: Option<RestartCheck>,
     pub(super) compression: Compression,
     pub(super) seed: Option<u64>,
     pub(super) nonces_from_seed: bool,
@@ -155,6 +159,7 @@ impl NodeConfig {
             client_secret: None,
             second_secret: None,
             second_client_secret: None,
+            restart_check: None,
             compression: Compression::off(),
             seed: None,
             nonces_from_seed: false,

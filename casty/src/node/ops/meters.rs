@@ -113,7 +113,7 @@ impl Meters {
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
-            self.monitoring.own.check_certificate().await;
+            self.monitoring.own.check_files().await;
             self.measure_once(&gauges);
             self.ping();
             self.measure_concerns(&gauges);

@@ -41,7 +41,7 @@ pub struct Archive {
     pub(crate) pace: Pace,
     /// In simulations: the store that stands in for the address.
     pub(crate) store: Option<Arc<dyn Store>>,
-    keys: Arc<[ArchiveKey]>,
+    pub(crate) keys: Arc<[ArchiveKey]>,
     uses_machine_role: bool,
     on_progress: OnProgress,
     #[cfg_attr(not(feature = "s3"), allow(dead_code))]

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::protocol::sections::{BusyEntities, DamagedNode, LinkState, NetworkView, PeerLink, Sections, WaitingSplit};
 use super::protocol::vitals::{Concerns, Faults, LeaderView, Notices, SlowLink, Troubles, Vitals};
 use super::setup::Setup;
@@ -59,6 +61,8 @@ pub(crate) struct OwnFigures {
     entity_types: EntityTypes,
     setup: Setup,
     started_ms: OnceLock<u64>,
+    /// Why the files of the secrets no longer fit this node.
+    secret_fault: Mutex<Option<&'static str>>,
 }
 
 impl OwnFigures {
@@ -81,6 +85,7 @@ impl OwnFigures {
             watches,
             setup: Setup::of(config),
             started_ms: OnceLock::new(),
+            secret_fault: Mutex::default(),
         })
     }
 
@@ -202,7 +207,7 @@ impl OwnFigures {
             has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),
             is_stalled: topology.is_some() && self.core.router().leader(GroupId::META).is_none(),
             certificate: self.setup.tls.as_ref().and_then(|tls| tls.certificate_state(dialled.as_deref())),
-            start_fault: self.watches.signals.start_fault(),
+            start_fault: self.watches.signals.start_fault().or_else(|| self.secret_fault.lock().map(str::to_owned)),
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
             builds: named_builds.collect_tree(),
@@ -217,11 +222,16 @@ impl OwnFigures {
         self.core.links().cluster().map(|cluster| cluster.wrong_secrets()).unwrap_or_default()
     }
 
-    /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have
-    /// changed.
-    pub(crate) async fn check_certificate(&self) {
+    /// Reads the files of the secrets, and those of the certificate if a check is due. Otherwise only a restart or a new link would
+    /// notice that they have changed.
+    pub(crate) async fn check_files(&self) {
         if let Some(tls) = &self.setup.tls {
             tls.check_files().await;
+        }
+        if let Some(check) = self.setup.restart_check.clone()
+            && let Ok(fault) = self.core.on_disk(move || Ok(check())).await
+        {
+            *self.secret_fault.lock() = fault;
         }
     }
 

@@ -1,7 +1,7 @@
 //! The settings of a node that findings and remedies mention.
 
 use crate::net::Tls;
-use crate::node::NodeConfig;
+use crate::node::{NodeConfig, RestartCheck};
 
 /// The settings of this node that findings and remedies mention.
 pub(super) struct Setup {
@@ -11,6 +11,7 @@ pub(super) struct Setup {
     pub(super) retired_types: Vec<String>,
     has_secret: bool,
     pub(super) accepts_second_secret: bool,
+    pub(super) restart_check: Option<RestartCheck>,
 }
 
 impl Setup {
@@ -22,6 +23,7 @@ impl Setup {
             retired_types: config.retired_types.clone(),
             has_secret: config.secret.is_some(),
             accepts_second_secret: config.second_secret.is_some() || config.second_client_secret.is_some(),
+            restart_check: config.restart_check.clone(),
         }
     }
 
