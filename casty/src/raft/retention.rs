@@ -3,11 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use tokio::sync::watch;
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use crate::base::GroupId;
 use crate::storage::archive::content::Positions;
+
+/// How long moves wait for the next point of the archive. A node that leaves waits twice as long for progress.
+const MOVE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The entries that the archive still needs. By default, there is no room for anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,13 +27,41 @@ pub(crate) struct Demand {
 pub(crate) struct Retention {
     demand: watch::Sender<Demand>,
     bytes: AtomicU64,
+    /// Since when a move has waited for the next point.
+    awaited_since: Mutex<Option<Instant>>,
+    point_wanted: Notify,
 }
 
 impl Retention {
     pub(crate) fn set(&self, demand: Demand) {
+        let mut awaited_since = self.awaited_since.lock();
+        if self.demand.borrow().archived != demand.archived {
+            *awaited_since = None;
+        }
         if *self.demand.borrow() != demand {
             self.demand.send_replace(demand);
         }
+    }
+
+    /// Returns whether a move should wait until the archive has this entry of a group, and asks for a point if so.
+    ///
+    /// All moves share one wait for each point, so a store that is down delays only the first of them.
+    pub(crate) fn should_wait_for(&self, group: GroupId, index: u64) -> bool {
+        let mut awaited_since = self.awaited_since.lock();
+        let demand = self.demand.borrow();
+        if demand.bytes_max == 0 || demand.archived.get(&group).is_some_and(|position| position.index >= index) {
+            return false;
+        }
+
+        if awaited_since.is_none() {
+            self.point_wanted.notify_one();
+        }
+        awaited_since.get_or_insert_with(Instant::now).elapsed() < MOVE_WAIT_MAX
+    }
+
+    /// Waits until a move needs a point.
+    pub(crate) async fn point_wanted(&self) {
+        self.point_wanted.notified().await;
     }
 
     /// Returns the size of the entries that the logs have only for the archive.

@@ -1,6 +1,7 @@
 //! Tests of the archive.
 
 mod faults;
+mod moves;
 mod paused;
 #[path = "../../../fixtures/8e07ee94/archive.rs"]
 mod program;

@@ -39,7 +39,7 @@ use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, SmallMap, StableMap, label, line, list, small_map_of};
-use crate::entity::allocation::{Load, Zones};
+use crate::entity::allocation::{Load, Placement, Zones};
 use crate::entity::controls::Rank;
 use crate::net::Member;
 use crate::node::control::ControlMessage;
@@ -112,6 +112,8 @@ struct UnderWay {
     avoiding: BTreeSet<NodeKey>,
     /// The progress towards the next level. A new leader of the meta group starts from the beginning.
     rise: Rise,
+    /// For each group that this node has led during a move: the epoch, and the entry up to which the archive needs the former replicas.
+    last_moves: StableMap<GroupId, (u64, u64)>,
 }
 
 impl Reconciler {
@@ -374,7 +376,14 @@ impl Reconciler {
             may_lead: &may_lead,
             rank: &rank,
         };
-        let Some(step) = next(&view, &roster, &wanted) else { return !wanted.settled };
+        let mut step = next(&view, &roster, &wanted);
+        let ends_move = matches!(step, Some(Step::Change(RosterChange::Forget(_)) | Step::Settle));
+        if ends_move && topology.has_begun(id) && self.awaits_archive(group, placement) {
+            // The former replicas keep following the log. Only a leader that cannot serve has something to do meanwhile.
+            let meanwhile = Wanted { learners: roster.learners.clone(), settled: true, split: None, ..wanted.clone() };
+            step = next(&view, &roster, &meanwhile).filter(|_| is_unfit);
+        }
+        let Some(step) = step else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));
         if pauses_callers && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
@@ -402,6 +411,24 @@ impl Reconciler {
             self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
         }
         true
+    }
+
+    /// Returns whether the former replicas of a group have to stay for the archive. The new ones may have started with a snapshot, and
+    /// lack the entries since the last point.
+    fn awaits_archive(&self, group: &Group, placement: &Placement) -> bool {
+        // An unreachable node has nothing to give, so a repair does not wait.
+        let can_give = |node: &NodeKey| !placement.replicas.contains(node) && self.core.reaches(*node);
+        if !placement.before.iter().any(can_give) || self.core.level() < Level::ARCHIVE {
+            return false;
+        }
+
+        let this_move = (placement.epoch, group.status().committed.unwrap_or(0));
+        let mut under_way = self.under_way.lock();
+        let last_move = under_way.last_moves.entry(group.id()).or_insert(this_move);
+        if last_move.0 != placement.epoch {
+            *last_move = this_move;
+        }
+        self.core.host().retention().should_wait_for(group.id(), last_move.1)
     }
 
     fn note_awaited_voters(&self, group: GroupId, voters: Vec<NodeKey>) {

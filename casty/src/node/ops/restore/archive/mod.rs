@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 pub use self::handle::{ClusterArchive, UnpackedPoint};
 use self::orders::{Order, Reply};
@@ -173,11 +173,12 @@ impl Archiving {
         }
     }
 
-    /// Asks for a point whenever the logs have used half of their room.
+    /// Asks for a point whenever a move waits for one, or the logs have used half of their room.
     async fn hurry(&self) {
+        let retention = self.core.host().retention();
         while self.settings.is_some() {
-            sleep(PERIOD).await;
-            if self.core.host().retention().bytes() > self.room() / 2 {
+            let is_wanted = timeout(PERIOD, retention.point_wanted()).await.is_ok();
+            if is_wanted || retention.bytes() > self.room() / 2 {
                 self.catch_up().await;
             }
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::cut::Moment;
 use super::fault::Fault;
@@ -18,9 +18,6 @@ use crate::storage::archive::ArchiveError;
 use crate::storage::archive::content::{Cut, Item, Positions};
 use crate::storage::archive::name::{Head, Kind};
 use crate::storage::{LogEntry, LogPosition, Payload};
-
-/// If only a replica that is behind still has the first entries, it gets this many heartbeats to catch up.
-const CATCH_UP_HEARTBEATS: u32 = 20;
 
 /// A point that is in the store.
 pub(super) struct Written {
@@ -100,7 +97,9 @@ impl Moment {
         through: LogPosition,
     ) -> Result<Vec<LogEntry>, Fault> {
         let heartbeat = writer.node.core.host().settings().heartbeat;
-        for _ in 0..CATCH_UP_HEARTBEATS {
+        // If only a replica that is behind still has the first entries, it gets this time to catch up.
+        let deadline = Instant::now() + PART_WAIT_MAX;
+        while Instant::now() < deadline {
             let mut is_behind = false;
             for node in self.replicas(writer, group) {
                 match self.round.ask(node, Step::Entries { group, after, through }, PART_WAIT_MAX).await? {

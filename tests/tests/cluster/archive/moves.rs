@@ -1,0 +1,99 @@
+//! Replicas that move between two restore points. The clock is paused.
+
+use std::sync::Arc;
+
+use casty::archive::{Condition, MemoryStore};
+use casty::cluster::{Durability, NodeConfig};
+use casty_tests::cluster::eventually;
+use tokio::time::Instant;
+
+use super::*;
+
+/// How long moves wait for a store that is down.
+const MOVE_WAIT: Duration = Duration::from_secs(30);
+
+/// A cluster whose logs are purged up to its last point, so that new replicas start with a snapshot. No further point is due.
+struct Moving {
+    cluster: Cluster,
+    store: Arc<MemoryStore>,
+    archive: Archive,
+    replicas: usize,
+}
+
+fn with_archive(config: NodeConfig, archive: &Archive, replicas: usize) -> NodeConfig {
+    config.archive(archive.clone()).durability(Durability::development().replicas(replicas))
+}
+
+impl Moving {
+    async fn start(replicas: usize) -> Self {
+        let store = Arc::<MemoryStore>::default();
+        let archive = store.archive(1 << 30).every(Duration::from_secs(3_600));
+        let cluster =
+            Cluster::start_paused(replicas, |config| with_archive(config, &archive, replicas).groups(9)).await;
+        cluster.entities::<Purse>("purse").await;
+        add(cluster.node(0), 1).await;
+        cluster.node(0).compact_logs().await.unwrap();
+        Self { cluster, store, archive, replicas }
+    }
+
+    async fn join(&mut self) {
+        let number = self.cluster.size();
+        let (_, seed) = self.cluster.live().next().unwrap();
+        let config = insecure(&format!("node-{}:7000", number + 1)).node_id(format!("node-{}", number + 1));
+        let config = config.seeds([seed.address()]).join_only().net(self.cluster.network.of(number));
+        self.cluster.add(node(with_archive(config, &self.archive, self.replicas)).await);
+        purses(self.cluster.node(number)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replacing_all_nodes_leaves_no_gap() {
+    for (replicas, splits) in [(1, false), (3, false), (3, true)] {
+        let mut moving = Moving::start(replicas).await;
+        moving.store.set(Condition::Slow(Duration::from_secs(3)));
+        if splits {
+            moving.cluster.split(1, 64).await;
+        }
+        add(moving.cluster.node(0), 1).await;
+
+        for _ in 0..replicas {
+            moving.join().await;
+        }
+        let old: Vec<_> = (0..replicas).map(|number| moving.cluster.take(number)).collect();
+        for left in join_all(old.iter().map(Node::leave)).await {
+            left.unwrap();
+        }
+
+        moving.store.set(Condition::Works);
+        point(moving.cluster.node(replicas)).await;
+        let ranges = verify(&moving.archive).await.unwrap().timeline.ranges;
+        assert_eq!(ranges.len(), 1, "{replicas} replicas: {ranges:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_is_down_delays_a_leave_only_once() {
+    for condition in [Condition::Hangs, Condition::Fails] {
+        let mut moving = Moving::start(3).await;
+        moving.store.set(condition);
+        let began = Instant::now();
+        moving.join().await;
+
+        // Each of the three other nodes could lead some of the moves.
+        moving.cluster.take(0).leave().await.unwrap();
+        assert!((MOVE_WAIT..3 * MOVE_WAIT).contains(&began.elapsed()), "{condition:?}: {:?}", began.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_replicas_of_a_dead_node_are_replaced_without_waiting_for_the_store() {
+    let mut moving = Moving::start(3).await;
+    moving.store.set(Condition::Hangs);
+    let dead = moving.cluster.node(2).id().clone();
+    moving.cluster.crash(2);
+    moving.join().await;
+
+    let is_replaced =
+        || moving.cluster.node(0).placements().iter().all(|at| at.settled && !at.replicas.contains(&dead));
+    eventually(MOVE_WAIT, "the dead node is replaced", is_replaced).await;
+}
