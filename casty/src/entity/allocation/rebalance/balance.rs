@@ -152,6 +152,10 @@ impl<'a> Balance<'a> {
 
     /// Moves a leadership to a node without a replica. It takes the replica of its own zone, or else of the zone with the most.
     fn move_leadership(&self, group: usize, to: NodeKey) -> Option<Move> {
+        if self.has_given_up(group, to) {
+            return None;
+        }
+
         let (replicas, zones) = (&self.free[group].1.replicas, self.view.layout.zones);
         let gain = self
             .gain(self.weight(group), replicas[0], to)
@@ -170,7 +174,7 @@ impl<'a> Balance<'a> {
     fn move_follower(&self, group: usize, to: NodeKey) -> Option<Move> {
         let replicas = &self.free[group].1.replicas;
         // The group would depend on the new replica before it has one to spare.
-        if !replicas.iter().all(|node| self.is_available(*node)) {
+        if !replicas.iter().all(|node| self.is_available(*node)) || self.has_given_up(group, to) {
             return None;
         }
         let weight = self.weight(group);
@@ -258,6 +262,10 @@ impl<'a> Balance<'a> {
 
     fn is_available(&self, node: NodeKey) -> bool {
         self.view.status(node) == NodeStatus::Available
+    }
+
+    fn has_given_up(&self, group: usize, node: NodeKey) -> bool {
+        self.view.layout.load.given_up.contains(&(self.free[group].0, node))
     }
 
     fn may_lead(&self, node: NodeKey) -> bool {

@@ -20,6 +20,8 @@ pub(crate) struct Load {
     pub(crate) may_split: bool,
     /// The nodes that lead only if no other one can. They have no share of the leaderships.
     pub(crate) avoiding: BTreeSet<NodeKey>,
+    /// The replicas that nodes have lately given up. Evening the load does not copy a group back to such a node.
+    pub(crate) given_up: Vec<(GroupId, NodeKey)>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -386,3 +386,44 @@ fn a_node_that_avoids_leading_keeps_its_replicas_and_leads_only_if_all_nodes_avo
         assert!(placements.values().all(|placement| placement.replicas.len() == 3));
     }
 }
+
+#[test]
+fn a_growing_cluster_copies_no_group_back_to_a_node_that_has_given_it_up() {
+    let (machines, zones) = Default::default();
+    for (families, size) in (1..=4).flat_map(|families| (4..=12).map(move |size| (families, size))) {
+        let mut placements = initial_placements(&keys(&nodes(0..3)), families, 3);
+        placements.remove(&GroupId::META);
+        let entities = (1..=families).map(|family| 20_000.0 + 3_000.0 * f64::from(family)).collect();
+        let mut load = Load { entities, may_split: true, ..Load::default() };
+        let nodes = nodes(0..size);
+
+        loop {
+            let layout = Layout {
+                placements: &placements,
+                nodes: &nodes,
+                replicas: 3,
+                machines: &machines,
+                zones: &zones,
+                load: &load,
+            };
+            let changes = rebalance(&layout);
+            let splits = splits(&layout);
+            if changes.is_empty() && splits.is_empty() {
+                break;
+            }
+
+            for (group, replicas) in changes {
+                let returns = replicas.iter().any(|node| load.given_up.contains(&(group, *node)));
+                assert!(!returns, "{families} families on {size} nodes: {group} moves to {replicas:?}");
+                let former = placements[&group].replicas.iter().filter(|node| !replicas.contains(node));
+                load.given_up.extend(former.map(|node| (group, *node)));
+                placements.insert(group, Placement::new(replicas));
+            }
+            for (group, first) in splits {
+                placements.insert(group.at(first).unwrap(), placements[&group].clone());
+            }
+        }
+
+        assert_eq!(loads(&placements, |at| at.replicas[..1].to_vec()).len(), nodes.len(), "each node leads a group");
+    }
+}

@@ -10,6 +10,7 @@
 mod breaks;
 mod busy;
 mod copies;
+mod given_up;
 mod loads;
 mod next;
 mod plan;
@@ -29,6 +30,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::breaks::LinkBreaks;
 use self::copies::Copies;
+use self::given_up::GivenUpReplicas;
 use self::loads::Loads;
 use self::next::{Step, Wanted, awaited_voters, next};
 pub(crate) use self::plan::groups_that_grow;
@@ -112,6 +114,7 @@ struct UnderWay {
     avoiding: BTreeSet<NodeKey>,
     /// The progress towards the next level. A new leader of the meta group starts from the beginning.
     rise: Rise,
+    given_up: GivenUpReplicas,
     /// For each group that this node has led during a move: the epoch, and the entry up to which the archive needs the former replicas.
     last_moves: StableMap<GroupId, (u64, u64)>,
 }
@@ -566,12 +569,14 @@ impl Reconciler {
         let leaders =
             self.core.router().groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
         let may_split = topology.level().number >= Level::SPLITS && !self.keeps_one_group(topology);
+        let given_up = under_way.given_up.current(topology, now);
+        let avoiding = under_way.avoiding.clone();
         let view = View {
             members: joined,
             reachable,
             absent,
             zones,
-            load: Load { entities: self.loads.entities(), leaders, may_split, avoiding: under_way.avoiding.clone() },
+            load: Load { entities: self.loads.entities(), leaders, may_split, avoiding, given_up },
             now,
         };
         let mut commands = plan(topology, &view, self.remove_after);
@@ -586,6 +591,7 @@ impl Reconciler {
         if commands.is_empty() || std::mem::replace(&mut under_way.plan, true) {
             return (!commands.is_empty(), ask);
         }
+        under_way.given_up.record(topology, &commands, &view.reachable, now);
         let reconciler = self.clone();
         self.core.tasks().spawn(async move {
             for command in commands {
