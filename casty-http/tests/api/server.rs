@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::routing::{any, get};
+use axum::routing::{MethodRouter, any, get};
 use casty_http::{Api, Auth, Server};
 use rustls::{ClientConfig, RootCertStore};
 use tokio::io::{AsyncReadExt, BufReader};
@@ -80,15 +80,21 @@ async fn an_orderly_end_answers_the_requests_in_the_backlog() {
     in_time(task).await.unwrap();
 }
 
-#[tokio::test]
-async fn a_request_that_never_ends_does_not_keep_the_server_running() {
+/// Returns a route that never answers, and a barrier at which its handler arrives first.
+fn hanging_route() -> (MethodRouter, Arc<Barrier>) {
     let gate = Arc::new(Barrier::new(2));
     let in_handler = gate.clone();
     let hang = async move || {
         in_handler.wait().await;
         std::future::pending::<()>().await
     };
-    let served = Served::new(bind().await, Router::new().route("/", get(hang)));
+    (get(hang), gate)
+}
+
+#[tokio::test]
+async fn a_request_that_never_ends_does_not_keep_the_server_running() {
+    let (hang, gate) = hanging_route();
+    let served = Served::new(bind().await, Router::new().route("/", hang));
     let mut connection = Connection::open(served.address).await;
     connection.send(&request("GET /", &[], "")).await;
     gate.wait().await;
@@ -99,13 +105,8 @@ async fn a_request_that_never_ends_does_not_keep_the_server_running() {
 
 #[tokio::test]
 async fn connections_beyond_the_limit_are_refused_until_one_closes_but_probes_pass() {
-    let gate = Arc::new(Barrier::new(2));
-    let in_handler = gate.clone();
-    let hang = async move || {
-        in_handler.wait().await;
-        std::future::pending::<()>().await
-    };
-    let router = echo().route("/hang", get(hang)).route("/livez", get(async || "ok"));
+    let (hang, gate) = hanging_route();
+    let router = echo().route("/hang", hang).route("/livez", get(async || "ok"));
     let served = Served::new(bind().await.connections_max(1), router);
     let mut busy = Connection::open(served.address).await;
     busy.send(&request("GET /hang", &[], "")).await;
@@ -123,15 +124,10 @@ async fn connections_beyond_the_limit_are_refused_until_one_closes_but_probes_pa
 
 #[tokio::test]
 async fn only_a_listed_page_can_read_the_refusal_of_its_connection() {
-    let gate = Arc::new(Barrier::new(2));
-    let in_handler = gate.clone();
-    let hang = async move || {
-        in_handler.wait().await;
-        std::future::pending::<()>().await
-    };
+    let (hang, gate) = hanging_route();
     let (_node, accounts) = bank::start(bank::config()).await;
     let api = Api::new(Auth::none()).add(routes(&accounts)).allow_origins(["https://shop.example"]);
-    let router = Router::new().route("/hang", get(hang)).fallback_service(api);
+    let router = Router::new().route("/hang", hang).fallback_service(api);
     let served = Served::new(bind().await.connections_max(1), router);
     let mut busy = Connection::open(served.address).await;
     busy.send(&request("GET /hang", &[], "")).await;
