@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use crate::base::GroupId;
 use crate::storage::archive::content::Positions;
 
-/// How long moves wait for the next point of the archive. A node that leaves waits twice as long for progress.
-const MOVE_WAIT_MAX: Duration = Duration::from_secs(30);
+/// How long former replicas wait for the next point of the archive.
+const MOVE_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The entries that the archive still needs. By default, there is no room for anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -45,7 +45,7 @@ impl Retention {
 
     /// Returns whether a move should wait until the archive has this entry of a group, and asks for a point if so.
     ///
-    /// All moves share one wait for each point, so a store that is down delays only the first of them.
+    /// All moves of a node share one wait for each point, so a store that is down delays only the first of them.
     pub(crate) fn should_wait_for(&self, group: GroupId, index: u64) -> bool {
         let mut awaited_since = self.awaited_since.lock();
         let demand = self.demand.borrow();

@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, interval, sleep, timeout, timeout_at};
 
 use super::admission::Admission;
+use super::awaited_point::AwaitedPoint;
 use super::leave::has_replacement;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::placement::Reconciler;
@@ -32,7 +33,10 @@ const FAREWELL_MAX: Duration = Duration::from_secs(1);
 /// How long other nodes may take to copy the groups that would end with this node.
 const RESCUE_MAX: Duration = Duration::from_secs(20);
 
-/// How long the node waits for that while the groups are planned on an unreachable node. That node may be restarting.
+/// How long the node then waits for the archive to read its logs.
+const LAST_LOGS_WAIT: Duration = Duration::from_secs(2);
+
+/// How long the node waits for the copies while the groups are planned on an unreachable node. That node may be restarting.
 const ABSENT_MAX: Duration = Duration::from_secs(2);
 
 /// How often the node checks whether they have.
@@ -262,14 +266,18 @@ impl HandOver {
         let reaches = |node| self.core.links().reaches(node);
         let has_heir = self.core.topology().is_some_and(|topology| has_replacement(&topology, self.core.me(), reaches));
         // With this mark, the removal does not end the node while its actors still drain.
-        if has_heir
-            && !self.core.readiness().set_leaving(true)
-            && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err()
-        {
+        if !has_heir || self.core.readiness().set_leaving(true) {
+            return;
+        }
+
+        if timeout(RESCUE_MAX, self.rescue_groups()).await.is_err() {
             tracing::error!(
                 target: "casty::node::cluster::hand_over",
                 "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
             );
+        } else if self.reconciler.rescues() {
+            // The stop must not wait long for a store that is down.
+            let _ = timeout(LAST_LOGS_WAIT, AwaitedPoint::from_now(&self.core).wait_before_leaving(&self.core)).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::admission::Admission;
+use super::awaited_point::AwaitedPoint;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::placement::Reconciler;
 use super::proposals::Proposals;
@@ -182,7 +183,7 @@ impl Departure {
         Ok(Answer::Last)
     }
 
-    /// Waits until no group counts on this node, after the cluster has marked it as leaving.
+    /// Waits until neither a group nor the archive counts on this node, after the cluster has marked it as leaving.
     async fn wait_for_replacement(&self, patience: &mut Patience) -> Result<(), LeaveError> {
         let mut agreed = self.core.watch_topology();
         // The topology of this node may be older than the decision. It can then lack replicas that were placed here in the
@@ -194,13 +195,12 @@ impl Departure {
         let mut period = interval(LOOK_PERIOD);
         while patience.lasts(self) {
             tokio::select! {
-                replaced = agreed.wait_for(|topology| topology.as_deref().is_some_and(is_replaced)) => {
-                    drop(replaced);
-                    return Ok(());
-                }
+                replaced = agreed.wait_for(|topology| topology.as_deref().is_some_and(is_replaced)) => drop(replaced),
                 () = self.core.readiness().has_left.notified() => return Ok(()),
-                _ = period.tick() => {}
+                _ = period.tick() => continue,
             }
+            AwaitedPoint::from_now(&self.core).wait_before_leaving(&self.core).await;
+            return Ok(());
         }
         Err(LeaveError::TimedOut { after: self.leave_patience, holds: self.core.host().groups().len() })
     }

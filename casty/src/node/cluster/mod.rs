@@ -1,6 +1,7 @@
 //! The parts with which a node takes part in its cluster: it is admitted, follows the meta group, holds replicas, and leaves.
 
 pub(super) mod admission;
+mod awaited_point;
 pub(super) mod bootstrap;
 pub(super) mod hand_over;
 pub(super) mod leave;

@@ -8,10 +8,12 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::meta::{Command, Topology, Verdict};
+use super::awaited_point::{AwaitedPoint, POINT_CHECK_PERIOD};
+use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::splitting::Splitter;
 use crate::base::{BoxError, GroupId, NodeKey, StableMap, line};
+use crate::entity::allocation::Placement;
 use crate::entity::region::{Carrier, ENDINGS_MAX, Haste, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
 use crate::entity::{
@@ -47,6 +49,8 @@ pub(crate) struct Replicas {
     holds_reminders: bool,
     drain_timeout: Duration,
     placing: tokio::sync::Mutex<()>,
+    /// The groups whose former replica on this node waits for the archive.
+    awaiting_archive: Mutex<Vec<GroupId>>,
 }
 
 impl Replicas {
@@ -80,6 +84,7 @@ impl Replicas {
             holds_reminders: config.holds_reminders,
             drain_timeout: config.drain_timeout,
             placing: tokio::sync::Mutex::default(),
+            awaiting_archive: Mutex::default(),
         }
     }
 
@@ -228,14 +233,37 @@ impl Replicas {
             }
             // Only a placement that names this node as leaving allows the node to delete its replica. If the placement does not
             // mention the node at all, the topology may be outdated, and others may count on the replica.
-            if placement.leaving.contains(&self.core.me()) {
-                self.core.tasks().spawn(self.clone().drop_replica(group, placement.epoch));
+            if placement.leaving.contains(&self.core.me()) && !self.awaiting_archive.lock().contains(&group) {
+                self.awaiting_archive.lock().push(group);
+                self.core.tasks().spawn(self.clone().drop_replica(group));
             }
         }
     }
 
-    /// Deletes the replica of a group that has moved to other nodes in this epoch, and reports it.
-    async fn drop_replica(self: Arc<Self>, group: GroupId, epoch: u64) {
+    /// Returns whether the former replica of a group may stay. It has to go if the group has no other node to move to, because
+    /// it keeps the group from returning to this one.
+    fn may_keep_former(&self, group: GroupId) -> bool {
+        let Some(topology) = self.core.topology() else { return false };
+        let stays = |node: &NodeKey| topology.nodes().get(node).is_some_and(|entry| entry.stay == Stay::Stays);
+        let is_not_needed = |at: &Placement| at.replicas.iter().any(stays) || !stays(&self.core.me());
+        self.core.host().group(group).is_some() && topology.placements().get(&group).is_some_and(is_not_needed)
+    }
+
+    /// Deletes the replica of a group that has moved to other nodes, once the archive has its entries, and reports it.
+    async fn drop_replica(self: Arc<Self>, group: GroupId) {
+        let point = AwaitedPoint::from_now(&self.core);
+        while self.may_keep_former(group) && point.is_pending(&self.core) {
+            sleep(POINT_CHECK_PERIOD).await;
+        }
+        // From here on, each change of the topology starts another attempt.
+        self.awaiting_archive.lock().retain(|awaiting| *awaiting != group);
+
+        let leaving_epoch = || {
+            let topology = self.core.topology()?;
+            let placement = topology.placements().get(&group)?;
+            placement.leaving.contains(&self.core.me()).then_some(placement.epoch)
+        };
+        let Some(epoch) = leaving_epoch() else { return };
         let deadline = Instant::now() + LET_GO_MAX;
         // This node may have an outdated topology, and others may count on the replica again. The check confirms the epoch. The
         // meta group then does not place the group here again before this node has reported the deletion.
@@ -244,9 +272,7 @@ impl Replicas {
         }
         {
             let _held = self.placing.lock().await;
-            let leaves =
-                |now: &Topology| now.placements().get(&group).is_some_and(|at| at.leaving.contains(&self.core.me()));
-            if !self.core.topology().is_some_and(|now| leaves(&now)) {
+            if leaving_epoch().is_none() {
                 return;
             }
             if self.core.host().group(group).is_some() {

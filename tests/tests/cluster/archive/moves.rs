@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 use super::*;
 
-/// How long moves wait for a store that is down.
-const MOVE_WAIT: Duration = Duration::from_secs(30);
+/// How long former replicas wait for a store that is down.
+const MOVE_WAIT: Duration = Duration::from_secs(60);
 
 /// A cluster whose logs are purged up to its last point, so that new replicas start with a snapshot. No further point is due.
 struct Moving {
@@ -48,9 +48,9 @@ impl Moving {
 
 #[tokio::test(start_paused = true)]
 async fn replacing_all_nodes_leaves_no_gap() {
-    for (replicas, splits) in [(1, false), (3, false), (3, true)] {
+    for (replicas, splits) in [(3, false), (3, true), (1, false)] {
         let mut moving = Moving::start(replicas).await;
-        moving.store.set(Condition::Slow(Duration::from_secs(3)));
+        moving.store.set(Condition::Slow(Duration::from_secs(10)));
         if splits {
             moving.cluster.split(1, 64).await;
         }
@@ -79,9 +79,8 @@ async fn a_store_that_is_down_delays_a_leave_only_once() {
         let began = Instant::now();
         moving.join().await;
 
-        // Each of the three other nodes could lead some of the moves.
         moving.cluster.take(0).leave().await.unwrap();
-        assert!((MOVE_WAIT..3 * MOVE_WAIT).contains(&began.elapsed()), "{condition:?}: {:?}", began.elapsed());
+        assert!((MOVE_WAIT..MOVE_WAIT * 3 / 2).contains(&began.elapsed()), "{condition:?}: {:?}", began.elapsed());
     }
 }
 
@@ -95,5 +94,39 @@ async fn the_replicas_of_a_dead_node_are_replaced_without_waiting_for_the_store(
 
     let is_replaced =
         || moving.cluster.node(0).placements().iter().all(|at| at.settled && !at.replicas.contains(&dead));
-    eventually(MOVE_WAIT, "the dead node is replaced", is_replaced).await;
+    eventually(MOVE_WAIT / 2, "the dead node is replaced", is_replaced).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn growth_leaves_no_gap_and_a_compaction_waits_for_the_former_replicas() {
+    let mut moving = Moving::start(1).await;
+    moving.store.set(Condition::Slow(Duration::from_secs(5)));
+    add(moving.cluster.node(0), 1).await;
+    moving.join().await;
+    ready(moving.cluster.node(1)).await;
+    eventually(DEADLINE, "the new node has groups", || moving.cluster.held(1) > 3).await;
+
+    // The former replicas never get these entries.
+    add(moving.cluster.node(0), 1).await;
+    moving.cluster.settled_on(&[0, 1]).await;
+    moving.cluster.node(0).compact_logs().await.unwrap();
+    moving.store.set(Condition::Works);
+    point(moving.cluster.node(0)).await;
+    assert_eq!(verify(&moving.archive).await.unwrap().timeline.ranges.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_is_down_delays_neither_new_nodes_nor_the_rescue_from_stopping_ones() {
+    let mut moving = Moving::start(3).await;
+    moving.store.set(Condition::Fails);
+    let began = Instant::now();
+    for number in 3..6 {
+        moving.join().await;
+        ready(moving.cluster.node(number)).await;
+    }
+
+    let stopping = [0, 1].map(|number| moving.cluster.take(number));
+    join_all(stopping.iter().map(Node::shutdown)).await;
+    assert_eq!(balances(moving.cluster.node(3)).await, [1; PURSES]);
+    assert!(began.elapsed() < MOVE_WAIT / 4, "{:?}", began.elapsed());
 }

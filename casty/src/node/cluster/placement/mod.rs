@@ -37,11 +37,12 @@ pub(crate) use self::plan::groups_that_grow;
 use self::plan::{View, groups_to_split, plan};
 use self::rise::Rise;
 use self::splits::Splits;
+use super::awaited_point::AwaitedPoint;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, SmallMap, StableMap, label, line, list, small_map_of};
-use crate::entity::allocation::{Load, Placement, Zones};
+use crate::entity::allocation::{Load, Zones};
 use crate::entity::controls::Rank;
 use crate::net::Member;
 use crate::node::control::ControlMessage;
@@ -115,8 +116,8 @@ struct UnderWay {
     /// The progress towards the next level. A new leader of the meta group starts from the beginning.
     rise: Rise,
     given_up: GivenUpReplicas,
-    /// For each group that this node has led during a move: the epoch, and the entry up to which the archive needs the former replicas.
-    last_moves: StableMap<GroupId, (u64, u64)>,
+    /// The leaving nodes that no group needs any more, each with the point that it has to stay for.
+    unneeded: SmallMap<NodeKey, AwaitedPoint>,
 }
 
 impl Reconciler {
@@ -379,14 +380,7 @@ impl Reconciler {
             may_lead: &may_lead,
             rank: &rank,
         };
-        let mut step = next(&view, &roster, &wanted);
-        let ends_move = matches!(step, Some(Step::Change(RosterChange::Forget(_)) | Step::Settle));
-        if ends_move && topology.has_begun(id) && self.awaits_archive(group, placement) {
-            // The former replicas keep following the log. Only a leader that cannot serve has something to do meanwhile.
-            let meanwhile = Wanted { learners: roster.learners.clone(), settled: true, split: None, ..wanted.clone() };
-            step = next(&view, &roster, &meanwhile).filter(|_| is_unfit);
-        }
-        let Some(step) = step else { return !wanted.settled };
+        let Some(step) = next(&view, &roster, &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));
         if pauses_callers && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
@@ -414,24 +408,6 @@ impl Reconciler {
             self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
         }
         true
-    }
-
-    /// Returns whether the former replicas of a group have to stay for the archive. The new ones may have started with a snapshot, and
-    /// lack the entries since the last point.
-    fn awaits_archive(&self, group: &Group, placement: &Placement) -> bool {
-        // An unreachable node has nothing to give, so a repair does not wait.
-        let can_give = |node: &NodeKey| !placement.replicas.contains(node) && self.core.reaches(*node);
-        if !placement.before.iter().any(can_give) || self.core.level() < Level::ARCHIVE {
-            return false;
-        }
-
-        let this_move = (placement.epoch, group.status().committed.unwrap_or(0));
-        let mut under_way = self.under_way.lock();
-        let last_move = under_way.last_moves.entry(group.id()).or_insert(this_move);
-        if last_move.0 != placement.epoch {
-            *last_move = this_move;
-        }
-        self.core.host().retention().should_wait_for(group.id(), last_move.1)
     }
 
     fn note_awaited_voters(&self, group: GroupId, voters: Vec<NodeKey>) {
@@ -543,6 +519,27 @@ impl Reconciler {
             && self.replicas.entity_types().needs_former_voters(self.core.me(), &placement.replicas, replicas)
     }
 
+    /// Returns the leaving nodes that have to stay in the cluster, so that the archiver can still read their logs.
+    fn awaiting_archive(
+        &self,
+        topology: &Topology,
+        reachable: &BTreeSet<NodeKey>,
+        unneeded: &mut SmallMap<NodeKey, AwaitedPoint>,
+    ) -> Vec<NodeKey> {
+        unneeded.retain(|node, _| topology.nodes().contains_key(node));
+
+        let mut awaiting = Vec::new();
+        for (node, entry) in topology.nodes() {
+            if entry.stay == Stay::Leaves && reachable.contains(node) && !topology.needs(*node) {
+                let point = unneeded.entry(*node).or_insert_with(|| AwaitedPoint::from_now(&self.core));
+                if point.is_pending(&self.core) {
+                    awaiting.push(*node);
+                }
+            }
+        }
+        awaiting
+    }
+
     /// Forgets what only the leader of the meta group keeps.
     pub(crate) fn follow_meta(&self) {
         let mut under_way = self.under_way.lock();
@@ -562,19 +559,22 @@ impl Reconciler {
         let leads_since = *under_way.leads_since.get_or_insert(now);
         let absent = small_map_of(under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))));
         // Gossip lists a crashed node for some more seconds. It must get no replicas, and must not count as having returned.
-        let reachable = members.iter().map(|member| member.key).filter(|node| self.core.reaches(*node)).collect_tree();
+        let reachable: BTreeSet<_> =
+            members.iter().map(|member| member.key).filter(|node| self.core.reaches(*node)).collect_tree();
         let belongs = |member: &Member| self.replicas.origins().is_known(member.key);
         let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.core.me()).collect();
         let zones = under_way.zones.clone();
         let leaders =
             self.core.router().groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
         let may_split = topology.level().number >= Level::SPLITS && !self.keeps_one_group(topology);
+        let awaiting_archive = self.awaiting_archive(topology, &reachable, &mut under_way.unneeded);
         let given_up = under_way.given_up.current(topology, now);
         let avoiding = under_way.avoiding.clone();
         let view = View {
             members: joined,
             reachable,
             absent,
+            awaiting_archive,
             zones,
             load: Load { entities: self.loads.entities(), leaders, may_split, avoiding, given_up },
             now,

@@ -18,6 +18,8 @@ pub(super) struct View {
     pub(super) reachable: BTreeSet<NodeKey>,
     /// The unreachable nodes of the cluster, and since when.
     pub(super) absent: SmallMap<NodeKey, Instant>,
+    /// The leaving nodes whose logs the archive may still need.
+    pub(super) awaiting_archive: Vec<NodeKey>,
     /// The zones of the nodes, also of the unreachable ones.
     pub(super) zones: Zones,
     pub(super) load: Load,
@@ -43,6 +45,7 @@ fn membership(topology: &Topology, view: &View, remove_after: Duration) -> Vec<C
                 Some(Command::Away { node, away: true })
             }
             Stay::Away if view.reachable.contains(&node) => Some(Command::Away { node, away: false }),
+            Stay::Leaves if view.awaiting_archive.contains(&node) => None,
             Stay::Away | Stay::Leaves if !topology.needs(node) => Some(Command::Remove { node }),
             Stay::Stays | Stay::Away | Stay::Leaves => None,
         });
@@ -119,6 +122,7 @@ mod tests {
             members: members.to_vec(),
             reachable: members.iter().map(|member| member.key).collect(),
             absent: absent.iter().map(|(member, since)| (member.key, now - *since)).collect(),
+            awaiting_archive: Vec::new(),
             zones: Zones::default(),
             load: Load::default(),
             now,

@@ -16,6 +16,7 @@ use crate::node::ask::{
     Answered, Groups, LeaderQuestion, Question, ReportedError, Unanswered, answer_later, ask_leaders, ask_node,
     check_node,
 };
+use crate::node::cluster::meta::Topology;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
 use crate::node::links::NodeLinks;
@@ -160,8 +161,15 @@ impl Compaction {
 
     /// Purges the logs of this node.
     pub(super) async fn purge(&self, through: &Indexes) -> Result<Indexes, PurgeError> {
-        let groups = self.core.host().groups();
         let all = async {
+            // A replica that has moved away gets no entries any more. It is deleted as soon as the archive has read it.
+            let has_former = |topology: &Arc<Topology>| {
+                topology.placements().values().any(|placement| placement.leaving.contains(&self.core.me()))
+            };
+            // This node holds the sender.
+            drop(self.core.watch_topology().wait_for(|now| !now.as_ref().is_some_and(has_former)).await);
+
+            let groups = self.core.host().groups();
             for some in groups.chunks(GROUPS_AT_ONCE) {
                 let purges = some.iter().filter_map(|group| Some(group.purge(*through.get(&group.id())?)));
                 try_join_all(purges.collect::<Vec<_>>()).await?;

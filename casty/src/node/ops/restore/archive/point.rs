@@ -97,22 +97,22 @@ impl Moment {
         through: LogPosition,
     ) -> Result<Vec<LogEntry>, Fault> {
         let heartbeat = writer.node.core.host().settings().heartbeat;
-        // If only a replica that is behind still has the first entries, it gets this time to catch up.
+        // If only a replica that is behind or restarts may still have the first entries, it gets this time.
         let deadline = Instant::now() + PART_WAIT_MAX;
         while Instant::now() < deadline {
-            let mut is_behind = false;
-            for node in self.replicas(writer, group) {
+            let (nodes, mut is_awaited) = self.replicas(writer, group);
+            for node in nodes {
                 match self.round.ask(node, Step::Entries { group, after, through }, PART_WAIT_MAX).await? {
                     Answer::Entries(entries, hash) if !entries.is_empty() && hash == hash_of(&entries) => {
                         return Ok(entries);
                     }
                     Answer::Lacks(Lack::Differs) => return Err(Fault::Gap(GapCause::Lost(group))),
-                    Answer::Lacks(Lack::Behind) => is_behind = true,
+                    Answer::Lacks(Lack::Behind) => is_awaited = true,
                     Answer::Lacks(Lack::Purged) => {}
                     _ => return Err(self.round.unexpected(node).into()),
                 }
             }
-            if !is_behind {
+            if !is_awaited {
                 break;
             }
             sleep(heartbeat).await;
@@ -120,18 +120,29 @@ impl Moment {
         Err(Fault::Gap(GapCause::Purged(group)))
     }
 
-    /// Returns the leader of a group, and its other replicas that this node reaches.
-    fn replicas(&self, Writer { node, .. }: &Writer, group: GroupId) -> Vec<NodeKey> {
-        let leader = self
-            .round
-            .participants
-            .leaders
-            .iter()
-            .find(|(_, groups)| groups.contains(&group))
-            .map(|(leader, _)| *leader);
-        let holders = node.core.topology().and_then(|it| Some(it.placements().get(&group)?.holders()));
-        let others = holders.into_iter().flatten().filter(|other| Some(*other) != leader && node.core.reaches(*other));
-        leader.into_iter().chain(others).collect()
+    /// Returns the leader of a group, and the other reachable nodes that may have its log. Also returns whether one is unreachable.
+    fn replicas(&self, Writer { node, .. }: &Writer, group: GroupId) -> (Vec<NodeKey>, bool) {
+        let leaders = &self.round.participants.leaders;
+        let leader = leaders.iter().find(|(_, groups)| groups.contains(&group)).map(|(leader, _)| *leader);
+
+        let mut others = Vec::new();
+        if let Some(topology) = node.core.topology()
+            && let Some(placement) = topology.placements().get(&group)
+        {
+            others.extend(placement.replicas.iter().chain(&placement.before).chain(&placement.leaving));
+            others.extend(topology.followers(group).unwrap_or_default());
+        }
+
+        let mut nodes = Vec::from_iter(leader);
+        let mut has_unreachable = false;
+        for other in others {
+            if !node.core.reaches(other) {
+                has_unreachable = true;
+            } else if !nodes.contains(&other) {
+                nodes.push(other);
+            }
+        }
+        (nodes, has_unreachable)
     }
 }
 

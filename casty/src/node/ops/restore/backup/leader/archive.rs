@@ -74,7 +74,9 @@ impl Task {
             Some(open) => {
                 let bytes_max = host.settings().snapshot_chunk_bytes as u64;
                 let is_in_memory = open.log().is_in_memory(after.map_or(0, |after| after.index));
-                let read = move || entries::between(open.log(), after, through, bytes_max);
+                let status = open.status();
+                let committed = status.committed.max(status.applied);
+                let read = move || entries::between(open.log(), after, through, committed, bytes_max);
                 if is_in_memory { read() } else { self.backups.core.on_disk(read).await }
             }
             None => Ok(Answer::Lacks(Lack::Purged)),
