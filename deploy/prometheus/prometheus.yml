@@ -11,6 +11,6 @@ scrape_configs:
     #https tls_config: { ca_file: ca.pem }
     static_configs:
       - targets: ["node-1.example.org:9001", "node-2.example.org:9001", "node-3.example.org:9001"]
-    # In Kubernetes, instead:
+    # In Kubernetes without the Prometheus Operator, instead (with HTTPS, add `server_name: shop-nodes` to `tls_config`):
     # dns_sd_configs:
     #   - names: [_admin._tcp.shop-nodes.default.svc.cluster.local]

@@ -14,6 +14,7 @@ import tomllib
 import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -40,26 +41,46 @@ def run(*command: str | Path, variables: Variables | None = None, stdin: str | N
     return done.stdout + done.stderr
 
 
-def manifest(file: str, kind: str, deploy: Path = DEPLOY) -> Any:
-    """Returns the `spec` of an object of Kubernetes."""
-    objects = yaml.safe_load_all((deploy / "kubernetes" / file).read_text())
-    return next(item["spec"] for item in objects if item["kind"] == kind)
+@cache
+def render(kustomization: Path) -> list[Any]:
+    """Returns the objects of a kustomization, which must be valid unless they belong to an operator."""
+    objects = list(yaml.safe_load_all(run("kubectl", "kustomize", kustomization)))
+    with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
+        yaml.safe_dump_all([item for item in objects if item["kind"] != "PodMonitor"], file)
+        file.flush()
+        run("kubernetes-validate", "--strict", file.name)
+    return objects
 
 
-def from_config_map(container: Any) -> Variables:
-    """Returns the variables that a container takes from the ConfigMap."""
-    objects = yaml.safe_load_all((DEPLOY / "kubernetes/shop.yaml").read_text())
-    config_map = next(item for item in objects if item["kind"] == "ConfigMap")
-    assert {"configMapRef": {"name": config_map["metadata"]["name"]}} in container["envFrom"], container
-    return dict(config_map["data"])
+def manifest(kind: str, name: str, deploy: Path = DEPLOY) -> Any:
+    """Returns an object of the main kustomization."""
+    objects = render(deploy / "kubernetes")
+    return next(item for item in objects if (item["kind"], item["metadata"]["name"]) == (kind, name))
+
+
+def node_container(deploy: Path = DEPLOY) -> Any:
+    return manifest("StatefulSet", "shop", deploy)["spec"]["template"]["spec"]["containers"][0]
+
+
+def pod_of_cron_job(name: str, deploy: Path = DEPLOY) -> Any:
+    return manifest("CronJob", name, deploy)["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+
+
+def variables_of(container: Any) -> Variables:
+    """Returns the variables that a container sets itself or takes from a ConfigMap, as they are in the first pod."""
+    variables: Variables = {}
+    for source in container.get("envFrom", []):
+        if "configMapRef" in source and not source["configMapRef"].get("optional"):
+            variables |= manifest("ConfigMap", source["configMapRef"]["name"])["data"]
+    for item in container["env"]:
+        if "value" in item:
+            variables[item["name"]] = item["value"].replace("$(POD)", "shop-0").replace("$(POD_IP)", "192.0.2.1")
+    return variables
 
 
 def of_kubernetes(deploy: Path = DEPLOY) -> Variables:
-    """Returns the variables of the first pod."""
-    container = manifest("shop.yaml", "StatefulSet", deploy)["template"]["spec"]["containers"][0]
-    own = {item["name"]: item["value"].replace("$(POD)", "shop-0") for item in container["env"] if "value" in item}
-    of_secret = {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
-    return from_config_map(container) | of_secret | own
+    """Returns the variables of the first node."""
+    return variables_of(node_container(deploy)) | {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
 
 
 def with_defaults(variables: Variables) -> Variables:
@@ -85,29 +106,87 @@ def check_settings(work: Path) -> None:
         assert f"archive:{service['environment']['CASTY_ARCHIVE']}" in service["volumes"], service
 
 
-def check_https_in_kubernetes(work: Path) -> None:
-    """After the commands of the README, the manifests are valid, and each caller of a node uses HTTPS and its CA."""
-    deploy = work / "https/deploy"
+def copy_and_edit(copy: Path, file: str, old: str, new: str) -> Path:
+    """Copies `deploy/` into a directory, and edits a file of `kubernetes/`. Returns the new `deploy/`."""
+    deploy = copy / "deploy"
     shutil.copytree(DEPLOY, deploy, ignore=shutil.ignore_patterns("secrets", "certs"))
+    edited = deploy / "kubernetes" / file
+    edited.write_text(edited.read_text().replace(old, new))
+    return deploy
+
+
+def check_kustomizations(work: Path) -> None:
+    """One line sets every image. No kustomization has a claim to delete, and the main one has no Job to run."""
+    deploy = copy_and_edit(work / "image", "image/kustomization.yaml", 'newTag: "1"', 'newTag: "2"')
+    for directory in ["kubernetes", "kubernetes/restore", "kubernetes/copies"]:
+        objects = render(deploy / directory)
+        assert set(re.findall(r"image: (.*)", yaml.safe_dump_all(objects))) == {"registry.example.org/shop:2"}
+        assert "PersistentVolumeClaim" not in {item["kind"] for item in objects}, directory
+    assert "Job" not in {item["kind"] for item in render(deploy / "kubernetes")}
+    assert "replicas" not in manifest("StatefulSet", "shop")["spec"]
+
+    shutil.copy(DEPLOY / "kubernetes/backup-copies.claim", work / "claim.yaml")
+    run("kubernetes-validate", "--strict", work / "claim.yaml", *DEPLOY.glob("kubernetes/policy/*.yaml"))
+    rules = yaml.safe_load(run(DEPLOY / "kubernetes/prometheus/print-rules"))
+    assert rules["spec"] == yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text())
+
+
+def check_https_in_kubernetes(work: Path) -> None:
+    """With all components and the README's certificate, each caller of a node uses HTTPS and its CA."""
+    deploy = copy_and_edit(work / "https", "kustomization.yaml", "# - ", "- ")
     run(deploy / "create-secrets", deploy / "secrets")
     commands = re.findall(r"### HTTPS in Kubernetes.*?```sh(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[0]
     run("env", "--chdir", deploy.parent, f"PATH={PROGRAMS}:{os.environ['PATH']}", "bash", "-e", "-c", commands)
-    manifests = list(deploy.glob("kubernetes/*.yaml"))
-    run("kubernetes-validate", "--strict", *manifests)
-    assert not [file for file in manifests if "http://" in file.read_text()]
+    assert "http://" not in yaml.safe_dump_all(render(deploy / "kubernetes"))
 
     variables = {name: value.replace("/etc/shop", f"{deploy}/secrets") for name, value in of_kubernetes(deploy).items()}
     report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
     keys = {setting["key"] for setting in report["values"]}
     assert {"tls.cert_file", "tls.server_name", "http.cert_file"} <= keys and not report["warnings"], report
-    node = manifest("shop.yaml", "StatefulSet", deploy)["template"]["spec"]["containers"][0]
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
-        assert node[probe]["httpGet"]["scheme"] == "HTTPS", probe
-    for file in ["backup.yaml", "verify.yaml"]:
-        pod = manifest(file, "CronJob", deploy)["jobTemplate"]["spec"]["template"]["spec"]
-        assert "--ca-file /etc/shop/ca.pem" in " ".join(pod["containers"][0]["command"]), file
+        assert node_container(deploy)[probe]["httpGet"]["scheme"] == "HTTPS", probe
+    for name in ["shop-backup", "shop-verify"]:
+        pod = pod_of_cron_job(name, deploy)
+        assert variables_of(pod["containers"][0])["CASTY_CA_FILE"] == "/etc/shop/ca.pem", name
         items = next(volume["secret"]["items"] for volume in pod["volumes"] if "secret" in volume)
-        assert {"key": "ca.pem", "path": "ca.pem"} in items, file
+        assert {"key": "ca.pem", "path": "ca.pem"} in items, name
+    [endpoint] = manifest("PodMonitor", "shop", deploy)["spec"]["podMetricsEndpoints"]
+    assert (endpoint["scheme"], endpoint["tlsConfig"]["serverName"]) == ("https", variables["CASTY_TLS_SERVER_NAME"])
+
+
+def check_switch(work: Path) -> None:
+    """The init container switches to restored data once, wherever an earlier start was interrupted."""
+    [container] = manifest("StatefulSet", "shop")["spec"]["template"]["spec"]["initContainers"]
+
+    def switch(pod: str, restore: str, directories: dict[str, str]) -> tuple[int, dict[str, str]]:
+        """Starts the container twice. Each directory has one file, whose name says which data it is."""
+        volume = Path(tempfile.mkdtemp(dir=work))
+        for directory, data in directories.items():
+            (volume / directory).mkdir()
+            (volume / directory / data).touch()
+        variables = {"PATH": os.defpath, "POD": pod, "RESTORE": restore}
+        for _ in range(2):
+            done = subprocess.run(container["command"], cwd=volume, env=variables, capture_output=True, check=False)
+            if not (volume / "data").exists():
+                (volume / "data").mkdir()
+                (volume / "data/joined").touch()
+        return done.returncode, {file.parent.name: file.name for file in volume.glob("*/*")}
+
+    prepared = {"data": "old", "restored": "new"}
+    switched = {"before-1": "old", "data": "new"}
+    assert switch("shop-0", "", prepared) == (0, prepared)
+    for state in [prepared, {"before-1": "old", "restored": "new"}, switched]:
+        assert switch("shop-0", "1", state) == (0, switched), state
+    assert switch("shop-0", "1", {"restored": "new"}) == (0, {"data": "new"})
+    assert switch("shop-0", "1", {"data": "old"}) == (1, {"data": "old"})
+    assert switch("shop-0", "1", {}) == (0, {"data": "joined"})
+    assert switch("shop-1", "1", {"data": "old"}) == (0, {"before-1": "old", "data": "joined"})
+
+
+def command_of_pod(pod: Any) -> list[str]:
+    """Returns the command of a CronJob's pod, with the URL from its environment as an argument."""
+    container = pod["containers"][0]
+    return [*container["command"], "--url", variables_of(container)["CASTY_URL"]]
 
 
 def command_of(unit: str) -> list[str]:
@@ -193,7 +272,7 @@ def get(url: str | urllib.request.Request) -> str:
 
 
 def check_probes(admin: str) -> None:
-    container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
+    container = node_container()
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
         get(admin + container[probe]["httpGet"]["path"])
 
@@ -208,9 +287,8 @@ def call_entities(work: Path, api: str) -> None:
 
 def check_backups(work: Path, admin: str) -> None:
     """The commands of the CronJob and of the timer work, the node keeps seven backups, and each has a copy."""
-    pod = manifest("backup.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
     unit = (DEPLOY / "systemd/shop-backup.service").read_text()
-    commands = [pod["containers"][0]["command"], command_of(unit)]
+    commands = [command_of_pod(pod_of_cron_job("shop-backup")), command_of(unit)]
     names = []
     for _, *arguments in commands * 4:
         arguments[arguments.index("--url") + 1] = admin
@@ -237,15 +315,15 @@ def check_archive(work: Path, admin: str) -> None:
     unit = (DEPLOY / "systemd/shop-verify.service").read_text()
     for name, file in re.findall("LoadCredential=(.*):/etc/shop/(.*)", unit):
         places[f"${{CREDENTIALS_DIRECTORY}}/{name}"] = str(work / "secrets" / file)
-    pod = manifest("verify.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
+    pod = pod_of_cron_job("shop-verify")
     for item in next(volume["secret"]["items"] for volume in pod["volumes"] if "secret" in volume):
         places[f"/etc/shop/{item['path']}"] = str(work / "secrets" / item["key"])
     container = pod["containers"][0]
     of_pod = {
         "CASTY_ARCHIVE": str(work / "archive"),
-        "CASTY_ARCHIVE_KEYS_FILE": places[from_config_map(container)["CASTY_ARCHIVE_KEYS_FILE"]],
+        "CASTY_ARCHIVE_KEYS_FILE": places[variables_of(container)["CASTY_ARCHIVE_KEYS_FILE"]],
     }
-    jobs = [(container["command"], of_pod), (command_of(unit), {})]
+    jobs = [(command_of_pod(pod), of_pod), (command_of(unit), {})]
 
     run(PROGRAMS / "casty", "archive", "point", "--url", admin, "--token-file", work / "secrets/admin.token")
     base = max(work.glob("archive/*/*/bases/*"))
@@ -306,7 +384,9 @@ def main() -> None:
         work = Path(folder)
         run(DEPLOY / "create-secrets", work / "secrets")
         check_settings(work)
+        check_kustomizations(work)
         check_https_in_kubernetes(work)
+        check_switch(work)
         check_units(work)
         check_dockerfile()
         check_runbooks()

@@ -17,7 +17,8 @@ PAGES_AT_ONCE = 3
 def check_page(name: str, programs: Path, work: Path) -> int:
     """Follows a page through all its incidents, and returns the number of its blocks."""
     page = RUNBOOKS / f"{name}.md"
-    blocks = read_blocks(page)
+    # tests/kubernetes runs the others.
+    blocks = [block for block in read_blocks(page) if block.section != "In Kubernetes"]
     for incident in INCIDENTS[name]:
         stage = Stage(work / incident.__name__, programs, blocks, read_role(page))
         try:

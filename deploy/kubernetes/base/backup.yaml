@@ -1,4 +1,4 @@
-# Backs up the whole cluster each night through any node that is ready, and keeps the last 14 verified copies on a volume of their own.
+# Backs up the whole cluster each night through any node that is ready, and keeps the last 14 verified copies on the volume of ../backup-copies.claim.
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,17 +7,6 @@ spec:
   selector: { app: shop }
   ports:
     - { name: admin, port: 9001 }
----
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: shop-backup-copies
-spec:
-  # Name a class whose volumes do not fail together with those of the nodes.
-  # storageClassName: elsewhere
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests: { storage: 100Gi }
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -47,20 +36,18 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: registry.example.org/shop:1
+              image: registry.example.org/shop
               command:
                 - casty
                 - backup
-                - --url
-                - http://shop-admin:9001
-                #https - --ca-file
-                #https - /etc/shop/ca.pem
                 - --token-file
                 - /etc/shop/backup.token
                 - --into
                 - /var/backups/shop
                 - --keep
                 - "14"
+              env:
+                - { name: CASTY_URL, value: "http://shop-admin:9001" }
               resources:
                 requests: { cpu: 100m, memory: 256Mi }
                 limits: { memory: 256Mi }
@@ -72,12 +59,11 @@ spec:
                 - { name: token, mountPath: /etc/shop, readOnly: true }
                 - { name: copies, mountPath: /var/backups/shop }
           volumes:
-            - name: copies
-              persistentVolumeClaim: { claimName: shop-backup-copies }
             - name: token
               secret:
                 secretName: shop
                 defaultMode: 0440
                 items:
                   - { key: backup.token, path: backup.token }
-                  #https - { key: ca.pem, path: ca.pem }
+            - name: copies
+              persistentVolumeClaim: { claimName: shop-backup-copies }

@@ -1,15 +1,11 @@
-# Three nodes of the shop. ../README.md says how to create the secrets `shop` and `shop-s3`.
+# The nodes of the shop, with their services.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: shop-archive
+  name: shop-settings
 data:
-  # The pods share no volume, so the archive is in S3. Name your own bucket, in which no rule expires current objects.
-  CASTY_ARCHIVE: s3://YOUR-BUCKET/shop
-  CASTY_ARCHIVE_KEYS_FILE: /etc/shop/archive.keys
-  AWS_REGION: us-east-1
-  # Remove this for Amazon's S3.
-  AWS_ENDPOINT_URL: https://s3.example.org
+  # Pods with empty volumes wait for the cluster, instead of bootstrapping a second one.
+  CASTY_JOIN_ONLY: "true"
 ---
 apiVersion: v1
 kind: Service
@@ -65,9 +61,10 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: shop
+  labels: { app: shop }
 spec:
   serviceName: shop-nodes
-  replicas: 3
+  # There is no `replicas`, because each `kubectl apply` would reset the number of nodes. Use `kubectl scale`.
   # By default, the second pod would wait for the first one, which waits for the others. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   # An update gives each node this time to catch up, before it stops the next one.
@@ -76,11 +73,14 @@ spec:
     matchLabels: { app: shop }
   template:
     metadata:
-      labels: { app: shop }
+      labels:
+        app: shop
+        # ../policy protects the pods with this label.
+        app.kubernetes.io/component: casty-node
       annotations:
+        kubectl.kubernetes.io/default-container: shop
         prometheus.io/scrape: "true"
         prometheus.io/port: "9001"
-        #https prometheus.io/scheme: https
     spec:
       # Covers `http.shutdown_delay`, the last requests, and the hand-over of the groups.
       terminationGracePeriodSeconds: 60
@@ -107,17 +107,66 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: { app: shop }
-      containers:
-        - name: shop
-          image: registry.example.org/shop:1
-          command: [shop, node]
-          envFrom:
-            - configMapRef: { name: shop-archive }
-            - secretRef: { name: shop-s3 }
+      initContainers:
+        # Each restore gets a new id in the ConfigMap `shop-restore`. At its first start with that id, a pod sets its data
+        # aside, and uses what the Job of ../restore has prepared instead. The script can be interrupted anywhere.
+        - name: switch
+          image: registry.example.org/shop
+          workingDir: /var/lib/shop
+          command:
+            - sh
+            - -ec
+            - |
+              [ -n "$RESTORE" ] || exit 0
+              if [ -e last-restore ] && [ "$(cat last-restore)" = "$RESTORE" ]; then exit 0; fi
+
+              if [ -d data ] && [ ! -e "before-$RESTORE" ]; then
+                  if [ "$POD" = shop-0 ] && [ ! -d restored ]; then
+                      echo "cannot switch to the restored data, because there is none; run the Job shop-restore" >&2
+                      exit 1
+                  fi
+                  mv -T data "before-$RESTORE"
+                  echo "the previous data is now in $PWD/before-$RESTORE"
+              fi
+              if [ -d restored ]; then
+                  mkdir -p "before-$RESTORE"
+                  mv -T restored data
+              fi
+              echo "$RESTORE" >last-restore
+              sync -f .
           env:
             - name: POD
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: RESTORE
+              valueFrom:
+                configMapKeyRef: { name: shop-restore, key: id, optional: true }
+          resources:
+            requests: { cpu: 10m, memory: 64Mi }
+            limits: { memory: 64Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/shop }
+      containers:
+        - name: shop
+          image: registry.example.org/shop
+          command: [shop, node]
+          envFrom:
+            - configMapRef: { name: shop-settings }
+            - configMapRef: { name: shop-archive }
+            - secretRef: { name: shop-s3 }
+            # This exists only during the first start, and overrides `CASTY_JOIN_ONLY` of `shop-settings`.
+            - configMapRef: { name: shop-bootstrap, optional: true }
+          env:
+            - name: POD
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: POD_IP
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
             # From 1.35 on, Kubernetes copies this label from the machine to the pod. Before, the node has no zone.
             - name: CASTY_ZONE
               valueFrom:
@@ -125,12 +174,12 @@ spec:
             - { name: CASTY_CLUSTER_NAME, value: shop }
             - { name: CASTY_NODE_ID, value: $(POD) }
             - { name: CASTY_BIND, value: "0.0.0.0:8001" }
-            - { name: CASTY_ADVERTISE, value: "$(POD).shop-nodes:8001" }
+            # Not the pod's name, for which a DNS cache keeps the address of the previous pod. If the pods have IPv6
+            # addresses, write "[$(POD_IP)]:8001", and replace each 0.0.0.0 with [::].
+            - { name: CASTY_ADVERTISE, value: "$(POD_IP):8001" }
             - { name: CASTY_DISCOVERY_DNS, value: "shop-nodes:8001" }
-            # The number of founders, and the fewest nodes with which the status is `ok`. It can stay when `replicas` rises.
+            # The number of initial members, and the fewest nodes with which the status is `ok`. It can stay when you add nodes.
             - { name: CASTY_EXPECTED_SIZE, value: "3" }
-            # Set this to "true" once the cluster runs. Pods with empty volumes then never found a second cluster.
-            - { name: CASTY_JOIN_ONLY, value: "false" }
             - { name: CASTY_DATA_DIR, value: /var/lib/shop/data }
             # This is for stored data. Loaded entities get most of the rest of the memory limit below.
             - { name: CASTY_MEMORY_BUDGET, value: 128MiB }
@@ -145,15 +194,9 @@ spec:
             - { name: CASTY_HTTP_BACKUP_DIR, value: /var/backups/shop/cluster }
             - { name: CASTY_HTTP_BACKUP_KEEP, value: "7" }
             - { name: CASTY_SHOP_TOKENS_FILE, value: /etc/shop/api.tokens }
-            #https - { name: CASTY_TLS_CA_FILE, value: /etc/shop/ca.pem }
-            #https - { name: CASTY_TLS_CERT_FILE, value: /etc/shop/node.pem }
-            #https - { name: CASTY_TLS_KEY_FILE, value: /etc/shop/node.key }
-            #https - { name: CASTY_HTTP_CERT_FILE, value: /etc/shop/node.pem }
-            #https - { name: CASTY_HTTP_KEY_FILE, value: /etc/shop/node.key }
-            #https - { name: CASTY_TLS_SERVER_NAME, value: shop-nodes }
             # For `kubectl exec shop-0 -- casty status`.
             - { name: CASTY_URL, value: "http://127.0.0.1:9001" }
-            #https - { name: CASTY_CA_FILE, value: /etc/shop/ca.pem }
+            - { name: CASTY_TOKEN_FILE, value: /etc/shop/admin.token }
           ports:
             - { name: node, containerPort: 8001 }
             - { name: api, containerPort: 8080 }
@@ -163,7 +206,6 @@ spec:
             httpGet:
               path: /livez
               port: admin
-              #https scheme: HTTPS
             periodSeconds: 2
             failureThreshold: 300
           # `/livez` does not depend on other nodes, so a lost majority restarts no pod.
@@ -171,14 +213,12 @@ spec:
             httpGet:
               path: /livez
               port: admin
-              #https scheme: HTTPS
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /readyz
               port: admin
-              #https scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 2
           # There is no limit of processor time, because a throttled leader misses its heartbeats.
@@ -196,14 +236,16 @@ spec:
       volumes:
         - name: secrets
           secret: { secretName: shop, defaultMode: 0440 }
+  # These labels make Kubernetes reject `kubectl apply` on a StatefulSet from casty's earlier manifests. Those set `replicas`,
+  # so the update would scale it to one pod. ../../README.md has the steps for such a cluster.
   volumeClaimTemplates:
-    - metadata: { name: data }
+    - metadata: { name: data, labels: { app: shop } }
       spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 10Gi }
     # Backups have their own volume, so that they cannot fill the disk of the node. It needs room for eight of them.
-    - metadata: { name: backups }
+    - metadata: { name: backups, labels: { app: shop } }
       spec:
         accessModes: [ReadWriteOnce]
         resources:

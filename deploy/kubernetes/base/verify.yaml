@@ -27,7 +27,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: verify
-              image: registry.example.org/shop:1
+              image: registry.example.org/shop
               command:
                 - casty
                 - archive
@@ -35,14 +35,12 @@ spec:
                 # Older bases were read in earlier nights, and each download costs money.
                 - --since
                 - 36h
-                - --url
-                - http://shop-admin:9001
-                #https - --ca-file
-                #https - /etc/shop/ca.pem
                 - --token-file
                 - /etc/shop/verify.token
                 - --scratch
                 - /var/tmp
+              env:
+                - { name: CASTY_URL, value: "http://shop-admin:9001" }
               envFrom:
                 - configMapRef: { name: shop-archive }
                 - secretRef: { name: shop-s3 }
@@ -58,8 +56,6 @@ spec:
                 - { name: secrets, mountPath: /etc/shop, readOnly: true }
                 - { name: scratch, mountPath: /var/tmp }
           volumes:
-            - name: scratch
-              emptyDir: {}
             - name: secrets
               secret:
                 secretName: shop
@@ -67,4 +63,5 @@ spec:
                 items:
                   - { key: archive.keys, path: archive.keys }
                   - { key: verify.token, path: verify.token }
-                  #https - { key: ca.pem, path: ca.pem }
+            - name: scratch
+              emptyDir: {}
