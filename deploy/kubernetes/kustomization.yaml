@@ -19,3 +19,19 @@ configMapGenerator:
       - AWS_REGION=us-east-1
       # Remove this for Amazon's S3.
       - AWS_ENDPOINT_URL=https://s3.example.org
+# Put your own settings and resources into a patch, such as this one:
+# patches:
+#   - patch: |
+#       apiVersion: apps/v1
+#       kind: StatefulSet
+#       metadata: { name: shop }
+#       spec:
+#         template:
+#           spec:
+#             containers:
+#               - name: shop
+#                 env:
+#                   - { name: CASTY_MEMORY_BUDGET, value: 256MiB }
+#                 resources:
+#                   requests: { cpu: "2", memory: 4Gi }
+#                   limits: { memory: 4Gi }

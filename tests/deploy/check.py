@@ -125,15 +125,20 @@ def check_kustomizations(work: Path) -> None:
     assert "Job" not in {item["kind"] for item in render(deploy / "kubernetes")}
     assert "replicas" not in manifest("StatefulSet", "shop")["spec"]
 
-    shutil.copy(DEPLOY / "kubernetes/backup-copies.claim", work / "claim.yaml")
-    run("kubernetes-validate", "--strict", work / "claim.yaml", *DEPLOY.glob("kubernetes/policy/*.yaml"))
+    text = (DEPLOY / "kubernetes/kustomization.yaml").read_text()
+    example = text[text.index("# patches:") :]
+    patched = copy_and_edit(work / "patch", "kustomization.yaml", example, example.replace("# ", ""))
+    assert of_kubernetes(patched) == of_kubernetes() | {"CASTY_MEMORY_BUDGET": "256MiB"}
+
+    for file in ["backup-copies.claim", "scale-down.policy"]:
+        run("kubernetes-validate", "--strict", shutil.copy(DEPLOY / "kubernetes" / file, work / f"{file}.yaml"))
     rules = yaml.safe_load(run(DEPLOY / "kubernetes/prometheus/print-rules"))
     assert rules["spec"] == yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text())
 
 
 def check_https_in_kubernetes(work: Path) -> None:
     """With all components and the README's certificate, each caller of a node uses HTTPS and its CA."""
-    deploy = copy_and_edit(work / "https", "kustomization.yaml", "# - ", "- ")
+    deploy = copy_and_edit(work / "https", "kustomization.yaml", "  # - ", "  - ")
     run(deploy / "create-secrets", deploy / "secrets")
     commands = re.findall(r"### HTTPS in Kubernetes.*?```sh(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[0]
     run("env", "--chdir", deploy.parent, f"PATH={PROGRAMS}:{os.environ['PATH']}", "bash", "-e", "-c", commands)
@@ -158,13 +163,17 @@ def check_switch(work: Path) -> None:
     """The init container switches to restored data once, wherever an earlier start was interrupted."""
     [container] = manifest("StatefulSet", "shop")["spec"]["template"]["spec"]["initContainers"]
 
-    def switch(pod: str, restore: str, directories: dict[str, str]) -> tuple[int, dict[str, str]]:
+    def switch(
+        pod: str, restore: str, directories: dict[str, str], undo: str = "", last: str = ""
+    ) -> tuple[int, dict[str, str]]:
         """Starts the container twice. Each directory has one file, whose name says which data it is."""
         volume = Path(tempfile.mkdtemp(dir=work))
         for directory, data in directories.items():
             (volume / directory).mkdir()
             (volume / directory / data).touch()
-        variables = {"PATH": os.defpath, "POD": pod, "RESTORE": restore}
+        if last:
+            (volume / "last-restore").write_text(f"{last}\n")
+        variables = {"PATH": os.defpath, "POD": pod, "RESTORE": restore, "UNDO": undo}
         for _ in range(2):
             done = subprocess.run(container["command"], cwd=volume, env=variables, capture_output=True, check=False)
             if not (volume / "data").exists():
@@ -181,6 +190,13 @@ def check_switch(work: Path) -> None:
     assert switch("shop-0", "1", {"data": "old"}) == (1, {"data": "old"})
     assert switch("shop-0", "1", {}) == (0, {"data": "joined"})
     assert switch("shop-1", "1", {"data": "old"}) == (0, {"before-1": "old", "data": "joined"})
+
+    undone = {"before-2": "new", "data": "old"}
+    for state in [switched, {"before-1": "old", "before-2": "new"}, undone]:
+        assert switch("shop-0", "2", state, undo="1", last="1") == (0, undone), state
+    assert switch("shop-0", "2", {"data": "new"}, undo="1", last="1") == (1, {"data": "new"})
+    assert switch("shop-3", "2", {"data": "new"}, undo="1", last="1") == (0, {"before-2": "new", "data": "joined"})
+    assert switch("shop-4", "2", {"data": "old"}, undo="1") == (0, {"data": "old"})
 
 
 def command_of_pod(pod: Any) -> list[str]:

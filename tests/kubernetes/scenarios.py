@@ -4,10 +4,12 @@ import ipaddress
 import re
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from datetime import UTC, datetime
+from pathlib import Path
 
-from installation import IMAGE, README, REPOSITORY, STATE, Installation, commands, small_machines
+from installation import IMAGE, README, REPOSITORY, S3, STATE, Installation, commands, small_machines
 from launcher import retry, wait_until
 from load import Load
 
@@ -31,6 +33,8 @@ def first_start(shop: Installation) -> Load:
     with load.running():
         shop.follow(README, "First start", 6)
         assert len({shop.zone_of(f"data-shop-{number}") for number in range(3)}) == 3
+        [call] = commands(README, "Using the cluster", 0)
+        shop.run(f"{call} --fail --connect-to ::{shop.get('service/shop')['spec']['clusterIP']}:")
         pods = pod_ids(shop)
         for verb in ("apply", "delete"):
             shop.rejects(f"kubectl {verb} --filename deploy/kubernetes", "Kustomization")
@@ -39,7 +43,6 @@ def first_start(shop: Installation) -> Load:
         assert pod_ids(shop) == pods
 
     claims = shop.claims()
-    shop.run("kubectl delete job first-backup first-verify")
     shop.run("kubectl delete --kustomize deploy/kubernetes")
     shop.attempt("kubectl delete --recursive --filename deploy/kubernetes")
     wait_until("the pods are gone", lambda: not shop.pods())
@@ -188,7 +191,7 @@ def restore_backup(shop: Installation) -> Load:
         intact = file.read_bytes()
         file.write_bytes(intact.replace(b"example.org", b"example.com"))
         shop.run(upload, BACKUP=backup)
-        assert "is ready" not in shop.follow(RESTORE, SECTION, 4)
+        assert "it is damaged" in failed_restore(shop)
         shop.rejects(switch, "timed out")
         file.write_bytes(intact)
 
@@ -208,11 +211,19 @@ def restore_backup(shop: Installation) -> Load:
     shop.wait_for_nodes(3)
     assert "previous data" not in shop.run("kubectl logs shop-1 --container switch")
 
-    for pod in shop.pods():
-        shop.run(f"kubectl exec {pod} -- sh -c 'cd /var/lib/shop && mv before-* restored'")
-    shop.run(switch.split("\n", 1)[1])
+    shop.follow(RESTORE, SECTION, 7, REPLICAS="3")
     shop.wait_for_nodes(3)
     assert load.audit_restore(switched, switched, history) == 0
+
+    # A switch without restored data leaves shop-0 failing, and can be undone too.
+    shop.rejects(switch.split("\n", 1)[1].replace("30m", "1s"), "timed out")
+    wait_until("shop-0 fails", lambda: "cannot switch" in shop.attempt("kubectl logs shop-0 --container switch").stdout)
+    wait_until(
+        "shop-1 has switched", lambda: "previous" in shop.attempt("kubectl logs shop-1 --container switch").stdout
+    )
+    shop.follow(RESTORE, SECTION, 7, REPLICAS="3")
+    shop.wait_for_nodes(3)
+    load.audit()
     return load
 
 
@@ -231,9 +242,10 @@ def restore_time(shop: Installation) -> Load:
         load.wait_for_round()
         shop.casty("archive point")
 
-        assert "is ready" not in shop.follow(RESTORE, SECTION, 2, 4, AT="2020-01-01T00:00Z")
+        shop.follow(RESTORE, SECTION, 2, AT="2020-01-01T00:00Z")
+        failed_restore(shop)
         assert "is ready" in shop.follow(RESTORE, SECTION, 2, 4, AT="latest")
-        assert "is ready" in shop.follow(RESTORE, SECTION, 2, 4, AT=wanted.isoformat(timespec="milliseconds"))
+        report = shop.follow(RESTORE, SECTION, 2, 4, AT=wanted.isoformat(timespec="milliseconds"))
 
     shop.follow(RESTORE, SECTION, 5)
     # A restore point that began just before the wanted time may be complete just after it.
@@ -245,6 +257,14 @@ def restore_time(shop: Installation) -> Load:
         shop.wait_for_nodes(5)
     for number in range(5):
         assert list(shop.directory_of(f"data-shop-{number}").glob("before-*/casty.redb"))
+
+    # There are two timelines now, and a variable of the operator's shell must not choose one.
+    timeline = re.findall(r"timeline (\w+) of", report)[0]
+    shop.follow(RESTORE, SECTION, 2, AT="latest", TIMELINE=timeline)
+    assert "TIMELINE=ID" in failed_restore(shop)
+    [start] = commands(RESTORE, SECTION, 2)
+    shop.run(start.replace("--output", f"TIMELINE={timeline} --output"), AT="latest")
+    shop.follow(RESTORE, SECTION, 4)
     return load
 
 
@@ -262,13 +282,20 @@ def restore_namespace(shop: Installation) -> Load:
 
     shop.create_namespace()
     shop.follow(README, "First start", 4)
+    with damaged_base(shop) as base:
+        shop.follow(RESTORE, SECTION, 2, AT="latest")
+        assert base in failed_restore(shop)
     assert "is ready" in shop.follow(RESTORE, SECTION, 2, 4, AT="latest")
     assert not shop.ready_pods()
+    # The runbook's way out if the Job doesn't fit beside shop-0.
+    shop.run(f"{SCALE} 0")
+    assert "is ready" in shop.follow(RESTORE, SECTION, 2, 4, AT="latest")
     shop.follow(RESTORE, SECTION, 5)
     shop.notes.append(f"{load.audit_restore(earliest, latest)} writes after the last restore point lost")
     resume(shop)
     with load.running():
         shop.follow(README, "First start", 6)
+        shop.casty("archive verify")
     return load
 
 
@@ -360,7 +387,6 @@ def migrate(shop: Installation, count: int) -> Load:
     load = Load(shop)
     with load.running():
         shop.follow(README, "First start", 6)
-        shop.run("kubectl delete job first-backup first-verify")
         claims, before = shop.claims(), pod_ids(shop)
         shop.configure()
         shop.rejects(APPLY, "updates to statefulset spec")
@@ -418,14 +444,38 @@ def back_up_in_zone(shop: Installation, zone: str) -> None:
     assert shop.zone_of("shop-backup-copies") == zone != shop.zone_of("data-shop-0")
 
 
+@contextmanager
+def damaged_base(shop: Installation) -> Iterator[str]:
+    """Changes a byte in the archive's newest base backup, and yields the name of that object."""
+    curl = """curl --fail --silent --show-error --aws-sigv4 aws:amz:us-east-1:s3 --user shop:test \
+        --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD'"""
+    listing = shop.run(f"{curl} '{S3}/archive?prefix={shop.namespace}'")
+    key = max(re.findall(r"<Key>([^<]*/bases/[^<]*)</Key>", listing))
+    shop.run(f"{curl} --output intact {S3}/archive/{key}")
+    damaged = bytearray((shop.work / "intact").read_bytes())
+    damaged[len(damaged) // 2] ^= 1
+    (shop.work / "damaged").write_bytes(damaged)
+
+    shop.run(f"{curl} --upload-file damaged {S3}/archive/{key}")
+    yield Path(key).name
+    shop.run(f"{curl} --upload-file intact {S3}/archive/{key}")
+
+
+def failed_restore(shop: Installation) -> str:
+    """Waits for the restore Job, which must fail, and returns its log."""
+    [wait] = commands(RESTORE, SECTION, 4)
+    result = shop.attempt(wait)
+    assert result.returncode != 0, result.stdout
+    return result.stdout
+
+
 def list_backups(shop: Installation) -> list[str]:
     listing, _ = commands(RESTORE, SECTION, 3)
     return re.findall(r"^\d{4}-\S+Z$", shop.run(listing), re.MULTILINE)
 
 
 def resume(shop: Installation) -> None:
-    for entity_type in ("customer", "email", "order", "show", "theatre"):
-        shop.casty(f"resume {entity_type}")
+    shop.follow(RESTORE, SECTION, 6)
     shop.wait_for_nodes(3)
 
 

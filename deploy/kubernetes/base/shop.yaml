@@ -75,7 +75,7 @@ spec:
     metadata:
       labels:
         app: shop
-        # ../policy protects the pods with this label.
+        # ../scale-down.policy protects the pods with this label.
         app.kubernetes.io/component: casty-node
       annotations:
         kubectl.kubernetes.io/default-container: shop
@@ -109,7 +109,8 @@ spec:
             matchLabels: { app: shop }
       initContainers:
         # Each restore gets a new id in the ConfigMap `shop-restore`. At its first start with that id, a pod sets its data
-        # aside, and uses what the Job of ../restore has prepared instead. The script can be interrupted anywhere.
+        # aside, and uses what the Job of ../restore has prepared instead. If the ConfigMap names an id to undo, the pod
+        # uses what it set aside for that id. The script can be interrupted anywhere.
         - name: switch
           image: registry.example.org/shop
           workingDir: /var/lib/shop
@@ -118,19 +119,25 @@ spec:
             - -ec
             - |
               [ -n "$RESTORE" ] || exit 0
-              if [ -e last-restore ] && [ "$(cat last-restore)" = "$RESTORE" ]; then exit 0; fi
+              last=$(if [ -e last-restore ]; then cat last-restore; fi)
+              [ "$last" != "$RESTORE" ] || exit 0
+              next=restored
+              [ -z "$UNDO" ] || next=before-$UNDO
 
-              if [ -d data ] && [ ! -e "before-$RESTORE" ]; then
-                  if [ "$POD" = shop-0 ] && [ ! -d restored ]; then
-                      echo "cannot switch to the restored data, because there is none; run the Job shop-restore" >&2
-                      exit 1
+              # A pod that has not taken part in a switch has nothing to undo.
+              if [ -z "$UNDO" ] || [ "$UNDO" = "$last" ]; then
+                  if [ -d data ] && [ ! -e "before-$RESTORE" ]; then
+                      if [ "$POD" = shop-0 ] && [ ! -d "$next" ]; then
+                          echo "cannot switch, because $PWD/$next does not exist; follow the runbook's step for undoing a restore" >&2
+                          exit 1
+                      fi
+                      mv -T data "before-$RESTORE"
+                      echo "the previous data is now in $PWD/before-$RESTORE"
                   fi
-                  mv -T data "before-$RESTORE"
-                  echo "the previous data is now in $PWD/before-$RESTORE"
-              fi
-              if [ -d restored ]; then
-                  mkdir -p "before-$RESTORE"
-                  mv -T restored data
+                  if [ -d "$next" ]; then
+                      mkdir -p "before-$RESTORE"
+                      mv -T "$next" data
+                  fi
               fi
               echo "$RESTORE" >last-restore
               sync -f .
@@ -141,6 +148,9 @@ spec:
             - name: RESTORE
               valueFrom:
                 configMapKeyRef: { name: shop-restore, key: id, optional: true }
+            - name: UNDO
+              valueFrom:
+                configMapKeyRef: { name: shop-restore, key: undo, optional: true }
           resources:
             requests: { cpu: 10m, memory: 64Mi }
             limits: { memory: 64Mi }
@@ -197,6 +207,8 @@ spec:
             # For `kubectl exec shop-0 -- casty status`.
             - { name: CASTY_URL, value: "http://127.0.0.1:9001" }
             - { name: CASTY_TOKEN_FILE, value: /etc/shop/admin.token }
+            # `casty archive verify` needs room for one backup.
+            - { name: TMPDIR, value: /var/backups/shop }
           ports:
             - { name: node, containerPort: 8001 }
             - { name: api, containerPort: 8080 }

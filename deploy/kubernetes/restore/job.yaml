@@ -42,7 +42,6 @@ spec:
             - |
               case "${AT:+archive}${BACKUP:+backup}" in
               archive)
-                  casty archive list "$CASTY_ARCHIVE"
                   set -- --at "$AT" ${TIMELINE:+--timeline "$TIMELINE"} "$CASTY_ARCHIVE"
                   ;;
               backup)
@@ -60,12 +59,21 @@ spec:
 
               # `restoring` is the incomplete output of an interrupted Job.
               rm -rf restoring
-              casty recover --paused --node shop-0 --into restoring "$@" >/var/tmp/report
+              if ! casty recover --paused --node shop-0 --into restoring "$@" >/var/tmp/report 2>/var/tmp/errors; then
+                  cat /var/tmp/errors >&2
+                  case "$(cat /var/tmp/errors)" in
+                  *--timeline*) echo "for this Job, write TIMELINE=ID next to AT=..., instead of --timeline" >&2 ;;
+                  esac
+                  exit 1
+              fi
+              cat /var/tmp/errors >&2
               casty inspect restoring >/dev/null
               if [ -e restored ]; then mv -T restored "unused-$(date -u +%FT%H-%M-%SZ)"; fi
               mv -T restoring restored
               sync -f .
 
+              # Other timelines may have later data.
+              [ -z "$AT" ] || casty archive list "$CASTY_ARCHIVE"
               # The report ends with advice for starting the nodes by hand.
               while IFS= read -r line; do
                   case "$line" in "start shop-0 "*) break ;; *) echo "$line" ;; esac
