@@ -49,7 +49,7 @@ export function elapsed(ms) {
 /** Returns the time of day, with the date unless that is today. @param {number} ms @param {number} now */
 export const timestamp = (ms, now) => (day.format(ms) === day.format(now) ? time.format(ms) : `${day.format(ms)} ${time.format(ms)}`);
 
-/** Makes a sentence of an error's text. @param {string} text */
+/** @param {string} text */
 export const sentence = (text) =>
   text.replace(/^(cannot|the|a) /, (word) => word[0].toUpperCase() + word.slice(1)).replace(/[^.?!]$/, '$&.');
 

@@ -37,7 +37,7 @@ export const icon = (name) => html`<svg class="icon" viewBox="0 0 16 16" aria-hi
 /** Text that only screen readers get. @param {string} text */
 export const spoken = (text) => html`<span class="spoken">${text}</span>`;
 
-/** @param {string} [id] */
+/** @param {string | null} [id] */
 export const bdi = (id) => html`<bdi>${id?.replace(/\p{Bidi_C}/gu, encodeURI)}</bdi>`;
 
 /** Shows the words in backticks of a node's sentence as code. @param {string} text */
@@ -64,7 +64,7 @@ export const swatch = (replica) => html`<i class="cell is-${replica}"></i>`;
 /** @param {string} type @param {string} id @param {string} [key] */
 export const entityLink = (type, id, key) => html`<a href=${entitiesLink({ type, id })} data-key=${key ?? nothing}>${type}/${bdi(id)}</a>`;
 
-/** The head of a card. @param {string} title @param {unknown} [note] @param {unknown} [end] */
+/** @param {string} title @param {unknown} [note] @param {unknown} [end] */
 export const head = (title, note, end) => html`<div class="head"><h2>${title}</h2><p>${note}</p>${end}</div>`;
 
 /** An entry of the list `facts`. @param {string} name @param {unknown} value @param {unknown} [note] */
