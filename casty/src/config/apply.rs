@@ -34,8 +34,8 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         check_folder(reading, "data_dir", folder);
     }
     // A variable with the secret itself overrides the file.
-    let secret_file = keys.secret_file.clone().filter(|_| keys.secret.is_none());
-    let keys_file = keys.archive_keys_file.clone().filter(|_| keys.archive_keys.is_none());
+    let secret_file = if keys.secret.is_some() { None } else { keys.secret_file.clone() };
+    let keys_file = if keys.archive_keys.is_some() { None } else { keys.archive_keys_file.clone() };
     config.archive = archive(reading, &keys, config.archive);
     for (key, value) in reading.section::<BTreeMap<String, String>>("metadata").unwrap_or_default() {
         config = config.metadata(key, value);

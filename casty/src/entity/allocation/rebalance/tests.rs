@@ -389,7 +389,8 @@ fn a_node_that_avoids_leading_keeps_its_replicas_and_leads_only_if_all_nodes_avo
 
 #[test]
 fn a_growing_cluster_copies_no_group_back_to_a_node_that_has_given_it_up() {
-    let (machines, zones) = Default::default();
+    let machines = BTreeMap::new();
+    let zones = Zones::default();
     for (families, size) in (1..=4).flat_map(|families| (4..=12).map(move |size| (families, size))) {
         let mut placements = initial_placements(&keys(&nodes(0..3)), families, 3);
         placements.remove(&GroupId::META);
