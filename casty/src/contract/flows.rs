@@ -40,7 +40,14 @@ pub(super) enum StepChange {
 #[derive(Clone, Copy)]
 struct Step<'a> {
     of: &'a StepContract,
-    is_added: bool,
+    /// The argument of the `added` before it, as the source has it.
+    guard: Option<&'a str>,
+}
+
+impl Step<'_> {
+    fn is_added(&self) -> bool {
+        self.guard.is_some()
+    }
 }
 
 impl StepContract {
@@ -63,12 +70,12 @@ impl StepContract {
 /// Returns the steps that a replay compares. It does not compare the undos.
 fn compared(listed: &[StepContract]) -> Vec<Step<'_>> {
     let mut steps = Vec::new();
-    let mut is_added = false;
+    let mut guard = None;
     for of in listed.iter().filter(|step| !step.text.starts_with("undo ")) {
-        if of.text.starts_with("added ") {
-            is_added = true;
+        if let Some(name) = of.text.strip_prefix("added ") {
+            guard = Some(name);
         } else {
-            steps.push(Step { of, is_added: std::mem::take(&mut is_added) });
+            steps.push(Step { of, guard: guard.take() });
         }
     }
     steps
@@ -151,17 +158,23 @@ fn changes_of_steps(before: &[Step<'_>], now: &[Step<'_>], later: &Contract) -> 
                         names_of(&gained).map(|fields| StepChange::AddedFields { step: named(Some(is)), fields }),
                     );
                 }
-                if was.is_added && !is.is_added {
+                if was.is_added() && !is.is_added() {
                     changes.push(StepChange::Unguarded(named(Some(is))));
                 }
                 [earlier, others]
             }
             // A replay would take an earlier step with the same name for the added one.
-            [earlier, [is, others @ ..]] if is.is_added && !is_in(before, is) => {
-                changes.push(StepChange::Added(named(Some(is))));
+            [earlier, [is, others @ ..]] if is.is_added() && !is_in(before, is) => {
+                let step = named(Some(is));
+                changes.push(match later.message_missed_by_guard(is) {
+                    Some(wire_name) => StepChange::Breaks(format!(
+                        "would be stuck at the added step {step}, because `added` must name its message: write `added({wire_name:?})`"
+                    )),
+                    None => StepChange::Added(step),
+                });
                 [earlier, others]
             }
-            [[was, earlier @ ..], others] if was.is_added && !is_in(now, was) => {
+            [[was, earlier @ ..], others] if was.is_added() && !is_in(now, was) => {
                 changes.push(StepChange::Removed(named(Some(was))));
                 [earlier, others]
             }
@@ -194,7 +207,7 @@ impl Contract {
     #[doc(hidden)]
     pub fn has_unguarded_step(&self, flow: &str, version: u32, step: &str) -> bool {
         let steps = compared(self.steps_of(flow, version).unwrap_or_default());
-        steps.iter().any(|it| it.of.text == step && !it.is_added)
+        steps.iter().any(|it| it.of.text == step && !it.is_added())
     }
 
     /// Returns whether a run that has made these steps, each a kind and a name, may have skipped a listed step.
@@ -217,7 +230,7 @@ impl Contract {
                 return is_call && self.messages_named(message).next().is_none() && !name.ends_with(message);
             }
             // A run that goes back is in a loop, which may end with the wanted step.
-            let has_looped = place < next && steps[next..wanted].iter().all(|between| between.is_added);
+            let has_looped = place < next && steps[next..wanted].iter().all(|between| between.is_added());
             if place > wanted || has_looped {
                 return true;
             }
@@ -243,6 +256,17 @@ impl Contract {
     fn messages_named<'a>(&'a self, rust_name: &'a str) -> impl Iterator<Item = (&'a str, &'a MessageContract)> {
         let all = self.actors.values().flat_map(|actor| &actor.messages);
         all.filter(move |(_, message)| message.rust_name() == rust_name).map(|((wire, _), message)| (&**wire, message))
+    }
+
+    /// Returns the wire name of the message that an added step sends, if its `added` has another name. The macro can't check that,
+    /// because it sees only the Rust name.
+    fn message_missed_by_guard<'a>(&'a self, step: &Step<'a>) -> Option<&'a str> {
+        let guard = step.guard?.strip_prefix('"')?.strip_suffix('"')?;
+        let ("call" | "child", message) = step.of.text.split_once(' ')? else { return None };
+
+        let wire_names: Vec<_> = self.messages_named(message).map(|(wire_name, _)| wire_name).collect();
+        let is_named = |wire_name: &&str| *wire_name == guard || wire_name.rsplit([':', '.']).next() == Some(guard);
+        if wire_names.iter().any(is_named) { None } else { wire_names.first().copied() }
     }
 
     /// Returns whether a step calls a message whose reply is self-describing. The step has only the plain type of that reply, so the line

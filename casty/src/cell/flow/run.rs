@@ -126,7 +126,8 @@ impl<A: Actor> Run<'_, A> {
     /// Returns whether this run makes a step that a deploy has [added](crate::guide::flows#changing-a-flow). This is no step itself.
     ///
     /// That is so unless the run had passed this place before the deploy. The step with this name has to follow at once, and no other step
-    /// of the flow may have the name. A call or a child has the wire name of its message, or the last part of that.
+    /// of the flow may have the name. A call or a child has the wire name of its message, or the last part of that:
+    /// `if flow.added("Award") { flow.call(&rider, Award).await; }`.
     pub fn added(&mut self, name: &str) -> bool {
         self.0.replay.added(name)
     }

@@ -284,6 +284,42 @@ fn the_contract_allows_a_new_step_only_after_added() {
     assert!(has_screen(&screening) && !has_screen(&first));
 }
 
+/// Defines the first program with an added call, whose guard has this name.
+macro_rules! with_added_call {
+    ($name:ident, $guard:literal) => {
+        program!($name {
+            #[flow]
+            async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
+                let ticket = flow.entity::<Self>("ticket", flow.id());
+                flow.call(&ticket, Book { cents: 5 }).undo(Book { cents: -5 }).await;
+                if flow.added($guard) {
+                    flow.call(&ticket, Booked).await;
+                }
+                flow.sleep("hold", When::after(HOUR)).await;
+                Ok(1)
+            }
+        });
+    };
+}
+
+with_added_call!(by_last_part, "Booked");
+with_added_call!(by_wire_name, "runs.ticket::Booked");
+with_added_call!(by_label, "check");
+
+#[test]
+fn the_contract_rejects_an_added_call_whose_guard_does_not_name_its_message() {
+    let first = Program::of::<first::Ticket>().contract();
+    let breaks_to = |later: Program| {
+        let changes = first.changes_to(&later.contract());
+        changes.iter().filter(|change| change.breaks).map(ToString::to_string).collect::<String>()
+    };
+    assert_eq!(breaks_to(Program::of::<by_last_part::Ticket>()), "");
+    assert_eq!(breaks_to(Program::of::<by_wire_name::Ticket>()), "");
+
+    let breaks = breaks_to(Program::of::<by_label::Ticket>());
+    assert!(breaks.contains(r#"write `added("runs.ticket::Booked")`"#), "{breaks}");
+}
+
 #[message]
 enum Seating {
     Standing,
