@@ -263,16 +263,16 @@ fn check_form(method: &ImplItemFn) -> syn::Result<()> {
         return Err(syn::Error::new_spanned(&sig.generics, message));
     }
     for input in &sig.inputs {
+        let FnArg::Typed(input) = input else { continue };
         // A type of the user may be called `Ctx` too, but hardly `Ctx<Self>`.
-        if let FnArg::Typed(input) = input
-            && last_ident(&input.ty).is_some_and(|name| name == "Ctx")
-            && mentions(&input.ty.to_token_stream(), "Self")
-        {
-            return Err(syn::Error::new_spanned(
-                &input.ty,
-                "a handler borrows its context: write `&mut Ctx<Self>` or `&Ctx<Self>`",
-            ));
-        }
+        let why = if is_for_self(&input.ty, "Ctx") {
+            "a handler borrows its context"
+        } else if is_misnamed_context(&input.ty) {
+            "the context of a handler is called `Ctx`"
+        } else {
+            continue;
+        };
+        return Err(syn::Error::new_spanned(&input.ty, format!("{why}: write `&mut Ctx<Self>` or `&Ctx<Self>`")));
     }
     match &sig.safety {
         Safety::Unsafe(token) => {
@@ -280,6 +280,16 @@ fn check_form(method: &ImplItemFn) -> syn::Result<()> {
         }
         _ => Ok(()),
     }
+}
+
+/// Returns whether this is a reference to `Context<Self>`, as other actor libraries call the context.
+pub(super) fn is_misnamed_context(ty: &Type) -> bool {
+    matches!(ty, Type::Reference(reference) if !is_static(reference) && is_for_self(&reference.elem, "Context"))
+}
+
+/// Returns whether a type has this name, and `Self` among its arguments.
+fn is_for_self(ty: &Type, name: &str) -> bool {
+    last_ident(ty).is_some_and(|last| last == name) && mentions(&ty.to_token_stream(), "Self")
 }
 
 /// Returns the arguments after `self`, and the type of the message.

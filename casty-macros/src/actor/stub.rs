@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use quote::{ToTokens, format_ident, quote};
 use syn::{Attribute, FnArg, Ident, ImplItemFn, Pat, PatType, ReturnType, Signature, Type, parse_quote};
 
-use super::handler::{Handler, check_owned, mentions, static_text};
+use super::handler::{Handler, check_owned, is_misnamed_context, mentions, static_text};
 use super::model::last_ident;
 use crate::{attr, editor};
 
@@ -21,6 +21,7 @@ pub(super) fn of(
     for input in &method.sig.inputs {
         if let FnArg::Typed(input) = input
             && is_value(input)
+            && !is_misnamed_context(&input.ty)
         {
             values.push(input.clone());
         }
