@@ -10,6 +10,7 @@ use casty::durable::{StuckKind, When};
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
 use casty::testkit::TestCluster;
+use casty_tests::log::Log;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -481,4 +482,13 @@ async fn a_ring_without_end_fails_instead_of_hanging() {
     test.diaries.entity("ann").spin().await.unwrap();
     let error = test.cluster.try_advance(SECOND).await.unwrap_err().to_string();
     assert!(error.contains("a ring of posts or sends"), "{error}");
+}
+
+#[tokio::test]
+async fn the_node_does_not_warn_about_its_network() {
+    let log = Log::default();
+    let _recording = log.record();
+    let test = Test::start().await;
+    test.cluster.advance(HOUR).await;
+    assert_eq!(log.lines_with("casty::net"), [""; 0]);
 }

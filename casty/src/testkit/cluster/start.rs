@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use super::{TestCluster, clock};
 use crate::base::{BoxError, note_test_cluster};
 use crate::net::MemoryNet;
-use crate::net::Tls;
 use crate::node::{Node, NodeConfig};
 use crate::storage::{Identity, SimulatedDisk};
 use crate::testkit::Program;
@@ -45,7 +44,9 @@ pub struct StartTestCluster {
 
 impl StartTestCluster {
     pub(super) fn new() -> Self {
-        let config = NodeConfig::new("test-cluster:1").cluster_name(NAME).node_id(NAME).tls(Tls::insecure());
+        // Nothing can connect to this node. With `Tls::insecure` instead of a secret, it would log a warning in every test.
+        let config =
+            NodeConfig::new("test-cluster:1").cluster_name(NAME).node_id(NAME).secret("the secret of a test cluster");
         Self { config: config.groups(1), time: None, sync_time: Duration::ZERO }
     }
 
