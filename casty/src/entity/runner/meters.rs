@@ -131,7 +131,7 @@ impl RunnerMeters {
                 entity = %label(&row.entity),
                 work = %label(&what),
                 why = %line(&why),
-                "a reminder or a post has failed, and is tried again later; `Entities::stuck` lists all of them"
+                "a reminder, a post or a flow has failed, and is tried again later; `Entities::stuck` lists all of them"
             );
         }
     }

@@ -31,7 +31,8 @@ impl Retry {
         Self { attempts: Some(attempts), ..Self::forever() }
     }
 
-    /// Makes attempts until one succeeds, or until the run is cancelled.
+    /// Makes attempts until one succeeds. A cancel stops them only if the run is not past the
+    /// [point of no return](crate::guide::flows#the-point-of-no-return), which a step without an undo passes when it starts.
     pub const fn forever() -> Self {
         Self {
             attempts: None,
