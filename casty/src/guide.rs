@@ -1,7 +1,12 @@
 //! The guide: one page for each topic.
 //!
-//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`live`], [`testing`],
-//! [`state`], [`deploys`], [`cluster`] and [`mirrors`]. If you know another actor library, start with [`switching`].
+//! [`overview`] is enough to write a service. For the details, read the pages in this order: [`actors`], [`entities`], [`durable`],
+//! [`data`], [`flows`], [`live`], [`testing`], [`state`], [`deploys`], [`cluster`] and [`mirrors`]. If you know another actor
+//! library, see [`switching`].
+
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/overview.md")]
+pub mod overview {}
 
 #[doc = include_str!("docs/actors.md")]
 pub mod actors {}

@@ -1,3 +1,6 @@
+//! The README's transfer. Kill it at any point and run it again, and you'll get the same balances. The payments are only repeated if you
+//! run it after a day, when their idempotency keys expire.
+
 use casty::durable::Run;
 use casty::prelude::*;
 

@@ -23,6 +23,7 @@ const EXAMPLES: &[(&str, &str)] = &[
 
 /// The name of each copy, its page, and a text that only its block of code has.
 const BLOCKS: &[(&str, &str, &str)] = &[
+    ("overview", "casty/src/docs/overview.md", "async fn checkout("),
     ("unique_names", "casty/src/docs/data.md", "async fn take_name("),
     ("saga", "casty/src/docs/flows.md", "async fn transfer("),
     ("signal", "casty/src/docs/flows.md", "async fn collect("),

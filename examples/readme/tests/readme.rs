@@ -37,16 +37,24 @@ async fn the_balance_survives_a_restart() {
     assert_eq!(shown_outputs(include_str!("../account.rs")), outputs);
 }
 
+#[test]
+fn the_flow_is_an_excerpt_of_its_program() {
+    let words = |code: &str| code.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (_, below) = README.split_once("```rust\n#[flow").expect("the README has a flow");
+    let (flow, _) = below.split_once("```").unwrap();
+    assert!(words(include_str!("../transfer.rs")).contains(&words(flow)));
+}
+
 #[tokio::test]
 async fn each_transfer_happens_once_wherever_the_program_is_killed() {
     const KILLS: u32 = 12;
-    let shown = shown_outputs(include_str!("../transfer.rs"));
+    let expected = "lunch: Ok(())\nbooks: Ok(())\nyacht: Err(\"too little money\")\nann has 20 cents\nbob has 80 cents";
     let folder = tempdir().unwrap();
 
     let began = Instant::now();
-    assert_eq!(shown, [output_of(TRANSFER, folder.path()).await]);
+    assert_eq!(output_of(TRANSFER, folder.path()).await, expected);
     let whole_run = began.elapsed();
-    assert_eq!(shown, [output_of(TRANSFER, folder.path()).await], "after a restart");
+    assert_eq!(output_of(TRANSFER, folder.path()).await, expected, "after a restart");
 
     for kill in 1..=KILLS {
         let folder = tempdir().unwrap();
@@ -54,6 +62,6 @@ async fn each_transfer_happens_once_wherever_the_program_is_killed() {
         // The drop kills the program, unless it has already finished.
         let _ = timeout(whole_run * kill / KILLS, program.wait()).await;
         drop(program);
-        assert_eq!(shown, [output_of(TRANSFER, folder.path()).await], "after kill {kill}");
+        assert_eq!(output_of(TRANSFER, folder.path()).await, expected, "after kill {kill}");
     }
 }

@@ -1,5 +1,33 @@
 //! The flows in the guide and in `docs/http.md`. Where a block of code has no handler that shows its state, only the common checks apply.
 
+mod overview {
+    use crate::trial::check;
+
+    include!(concat!(env!("OUT_DIR"), "/overview.rs"));
+
+    #[tokio::test]
+    async fn a_product_is_sold_and_paid_or_stays_in_stock() {
+        for payment_id in ["approved", "declined"] {
+            check(Order::NAME, "checkout", async |trial| {
+                // The run marks its order as paid after the charge.
+                trial.allow_run_without_entity();
+                let cluster = trial.cluster().await;
+                let lamp = cluster.entities::<Product>(Product::NAME).await.entity("lamp");
+                let orders = cluster.entities::<Order>(Order::NAME).await;
+                lamp.restock(1).await?;
+
+                trial.upset_during(&cluster, orders.entity("7").checkout(lamp.clone(), payment_id.into())).await?;
+                let (stock, sales) = lamp.count().await?;
+                assert_eq!(stock + sales, 1);
+                assert!(trial.has_deleted() || orders.index(Order::BY_IS_PAID).at(true).count().await? as u64 == sales);
+                assert!(trial.is_upset() || (sales == 1) == (payment_id == "approved"));
+                Ok(())
+            })
+            .await;
+        }
+    }
+}
+
 mod saga {
     use crate::trial::check;
 
