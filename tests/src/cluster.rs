@@ -341,7 +341,12 @@ impl Cluster {
 
     /// Waits until every replica has applied every entry that is in the log of any replica.
     pub async fn quiet(&self) {
-        eventually(DEADLINE, "all replicas have applied everything", || {
+        self.quiet_within(DEADLINE).await;
+    }
+
+    /// The same as [`quiet`](Self::quiet), for a replica that needs longer.
+    pub async fn quiet_within(&self, deadline: Duration) {
+        eventually(deadline, "all replicas have applied everything", || {
             let all = self.statuses();
             let last = |group: GroupId| {
                 all.iter().filter(|((_, id), _)| *id == group).filter_map(|(_, status)| status.last_index).max()

@@ -15,6 +15,9 @@ use crate::cluster::{Cluster, Folders, steady};
 const ROW_BYTES: usize = 50_000;
 const CALLERS: usize = 16;
 
+/// How long a replica that has fallen behind may take to copy the table.
+const CATCHING_UP_MAX: Duration = Duration::from_secs(600);
+
 #[persistent]
 struct Ballast {
     bytes: bytes::Bytes,
@@ -43,6 +46,12 @@ pub(super) async fn run(megabytes: u64) -> Result<(), BoxError> {
         .map(|seed| ballast.ask(seed.to_string(), Fill { seed }));
     fills.buffer_unordered(16).try_collect::<()>().await?;
     let accounts = cluster.entities::<Account>("account").await.remove(0);
+
+    // The writes needed only a majority, but a split waits for all replicas.
+    let filled_at = Instant::now();
+    cluster.quiet_within(CATCHING_UP_MAX).await;
+    println!("the slowest replica has caught up after {:.1?}", filled_at.elapsed());
+
     // The disks still save the last rows.
     sleep(Duration::from_secs(5)).await;
     let before = longest_wait(&accounts, sleep(Duration::from_secs(1))).await?;
