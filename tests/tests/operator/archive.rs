@@ -262,7 +262,7 @@ fn a_drop_names_the_other_clusters_in_the_archive() {
 #[test]
 fn a_drop_and_an_erasure_warn_of_a_bucket_with_versioning() {
     for (fixture, command) in
-        [("archive-drop", "archive drop --before 14:04Z --yes"), ("erase", "erase account ann --yes")]
+        [("archive-drop", "archive drop --before 2026-12-30T14:04Z --yes"), ("erase", "erase account ann --yes")]
     {
         let mut versioned = answer(fixture);
         versioned["may_keep_versions"] = json!(true);
