@@ -97,7 +97,8 @@ pub type Flushed = Box<dyn FnOnce(io::Result<()>) + Send>;
 /// One writer makes all writing calls, in order. Several tasks may read at the same time.
 ///
 /// Only a read of old entries may block on a disk. A store that writes to a disk queues the work, serves the latest entries from memory,
-/// and calls [`Flushed`] when the work is durable. Work must become durable in the order of the calls.
+/// and calls [`Flushed`] when the work is durable. Work must become durable in the order of the calls, except that entries may
+/// overtake a purge of entries that are already durable.
 ///
 /// If a call returns an error, the store can no longer be trusted, and the group stops.
 pub trait LogStore: Send + Sync + 'static {

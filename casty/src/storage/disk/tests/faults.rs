@@ -180,6 +180,15 @@ impl LogContent {
         let entries = log.read(0..u64::MAX, u64::MAX).unwrap();
         Self { bounds: log.bounds().unwrap(), entries, vote: log.vote().unwrap() }
     }
+
+    /// Returns whether this is the content at `moment`, except that it still has entries which were purged by then.
+    fn lacks_only_purge_of(&self, moment: &Self) -> bool {
+        let first = self.bounds.purged.map_or(0, |purged| purged.index + 1);
+        let Some(purged) = moment.bounds.purged.filter(|purged| purged.index >= first) else { return false };
+
+        let unpurged = [entries(1, first..purged.index + 1), moment.entries.clone()].concat();
+        self.vote == moment.vote && self.bounds.last == moment.bounds.last && self.entries == unpurged
+    }
 }
 
 fn a_loss_of_power_loses_no_acknowledged_write(level: u16) {
@@ -249,7 +258,9 @@ fn a_loss_of_power_loses_no_acknowledged_write(level: u16) {
         let log = lost.open(folder.path()).log(GROUP).unwrap();
         assert_eq!(log.forgotten().unwrap(), None, "seed {seed}: the node knows that it has all it acknowledged");
         let (left, snapshot) = (LogContent::of(&log), loaded(&log));
-        let moment = moments.iter().rposition(|moment| *moment == left);
+        // Entries in the journal don't wait for an earlier purge.
+        let moment =
+            moments.iter().rposition(|moment| *moment == left || level > 0 && left.lacks_only_purge_of(moment));
         let moment = moment.unwrap_or_else(|| panic!("seed {seed}: the store never had this state: {:?}", left.bounds));
         assert!(moment >= acknowledged, "seed {seed}: moment {moment}, acknowledged {acknowledged}");
         incomplete += u64::from(moment + 1 < moments.len());
