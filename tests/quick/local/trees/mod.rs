@@ -45,13 +45,21 @@ fn each_ask_ends() {
 #[test]
 fn on_stop_runs_once_for_each_started_instance_unless_it_is_aborted() {
     let mut restarts = 0;
-    for FinishedRun { seed, history, .. } in runs() {
-        for instance in &history.instances {
-            let is_skipped = history.actors[instance.actor].was_aborted() && instance.stops.is_empty();
-            assert!(
-                instance.stops.len() == usize::from(instance.has_started) || is_skipped,
-                "seed {seed}: {instance:?}"
-            );
+    for FinishedRun { seed, history, log, .. } in runs() {
+        for (at, actor) in history.actors.iter().enumerate() {
+            let mut skipped = 0;
+            for instance in history.instances_of(at) {
+                assert!(instance.stops.len() <= usize::from(instance.has_started), "seed {seed}: {instance:?}");
+                skipped += usize::from(instance.has_started && instance.stops.is_empty());
+            }
+
+            // A restart that outlasts the stop limit drops only the instance, and logs that.
+            if skipped > usize::from(actor.was_aborted()) {
+                let (id, _) = actor.address.as_ref().unwrap();
+                let dropped = log.lines_with(&format!("dropping it actor={id} ")).len();
+                assert!(actor.plan.has_stop_limit, "seed {seed}: {actor:?}");
+                assert!(skipped <= dropped + usize::from(actor.was_aborted()), "seed {seed}: {actor:?}");
+            }
         }
         restarts += history.instances.len() - history.actors.len();
     }
