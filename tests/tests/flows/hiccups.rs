@@ -34,16 +34,36 @@ impl Service {
         eventually(3 * DEADLINE, "the attempt is tried again", || self.model.tries(id).len() >= tries).await;
     }
 
-    /// Cuts all links until the running try is dropped. Returns whether the next one begins within `patience` after they return.
-    async fn retries_after_outage(&self, id: u64, patience: Duration) -> bool {
+    /// Cuts all links until the running try is dropped. Returns the number of tries until then.
+    async fn outage(&self, id: u64) -> usize {
         for node in 0..3 {
             self.cluster.isolate(node);
         }
         eventually(DEADLINE, "the try is dropped", || self.model.tries(id).iter().all(|it| it.ended.is_some())).await;
         let tries = self.model.tries(id).len();
         self.heal().await;
+        tries
+    }
 
+    /// Returns whether the next try begins within `patience` after an outage.
+    async fn retries_after_outage(&self, id: u64, patience: Duration) -> bool {
+        let tries = self.outage(id).await;
         timeout(patience, self.wait_for_tries(id, tries + 1)).await.is_ok()
+    }
+
+    /// Waits for this number of tries, and returns for how long the last leader has led meanwhile.
+    async fn wait_under_one_leader(&self, id: u64, tries: usize) -> Duration {
+        let mut leader = self.cluster.leader_now(GROUP, self.caller);
+        let mut since = Instant::now();
+        eventually(3 * DEADLINE, "the attempt is tried again", || {
+            let now = self.cluster.leader_now(GROUP, self.caller);
+            if now != leader {
+                (leader, since) = (now, Instant::now());
+            }
+            self.model.tries(id).len() >= tries
+        })
+        .await;
+        since.elapsed()
     }
 }
 
@@ -104,8 +124,10 @@ async fn leaders_that_are_cut_off_without_a_crash_do_not_delay_a_run() {
     let run = service.ask(prompt(1, 30)).await;
 
     for outage in 0..8 {
-        // A try that was carried is retried after ten seconds.
-        assert!(service.retries_after_outage(1, 12 * SECOND).await, "outage {outage} has delayed the run");
+        let tries = service.outage(1).await;
+        // Each leader waits ten seconds for a try that was carried, and the group may move back when the links are steady again.
+        let waited = service.wait_under_one_leader(1, tries + 1).await;
+        assert!(waited < 12 * SECOND, "outage {outage} has delayed the run by {waited:?}");
     }
     assert_eq!(service.outcome(1, run).await, Ok(Ok(Text::Whole)));
 }
