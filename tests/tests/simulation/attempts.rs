@@ -35,10 +35,8 @@ struct Asked {
 struct Workload {
     model: Model,
     asked: Arc<Mutex<Vec<Asked>>>,
-    /// Whether nothing fails, so that no attempt may wait or repeat.
+    /// Whether nothing fails, so that no attempt may wait, repeat or overlap another.
     is_orderly: bool,
-    /// Whether no process is paused or cut off, so that no two tries may overlap.
-    is_connected: bool,
 }
 
 impl Workload {
@@ -111,6 +109,11 @@ impl Workload {
         Ok(())
     }
 
+    fn overlapping_tries(&self) -> usize {
+        let asked = self.asked.lock();
+        asked.iter().flat_map(|asked| self.model.tries(asked.prompt.id)).filter(|it| it.overlaps).count()
+    }
+
     async fn check_run(&self, assistants: &Entities<Assistant>, asked: Asked) -> Result<(), BoxError> {
         let Asked { prompt, run, wish } = asked;
         let id = &*prompt.id.to_string();
@@ -133,7 +136,7 @@ impl Workload {
         if tries.iter().any(|it| it.key != tries[0].key || it.failures > u32::from(prompt.fails_once)) {
             return Err("a try has another key, or a failure was counted that did not happen".into());
         }
-        if self.is_connected && tries.iter().any(|it| it.overlaps) {
+        if self.is_orderly && tries.iter().any(|it| it.overlaps) {
             return Err("two tries overlap".into());
         }
         if self.is_orderly && (0..).zip(&tries).any(|(earlier, it)| it.failures != earlier) {
@@ -159,18 +162,29 @@ async fn wait_for_runs(client: Client) -> Result<(), String> {
 fn planned_changes_neither_repeat_an_attempt_nor_delay_a_new_run() {
     for sim in [Sim::new(3), Sim::new(3).durable()] {
         sim.faults(Faults::orderly()).run(0..repetitions(1, 60), |run| {
-            Workload { is_orderly: true, is_connected: true, ..Workload::default() }.add_to(run);
+            Workload { is_orderly: true, ..Workload::default() }.add_to(run);
         });
     }
 }
 
 #[test]
-fn crashes_among_moves_never_overlap_two_tries() {
+fn crashes_among_moves_overlap_only_the_tries_of_a_leader_that_has_lost_its_majority() {
     let kinds = [FaultKind::Move, FaultKind::Split, FaultKind::Restart, FaultKind::Crash];
-    let faults = kinds.into_iter().fold(Faults::none(), Faults::with);
-    Sim::new(3).durable().faults(faults).run(0..repetitions(1, 60), |run| {
-        Workload { is_connected: true, ..Workload::default() }.add_to(run);
-    });
+    let sim = Sim::new(3).durable().faults(kinds.into_iter().fold(Faults::none(), Faults::with));
+    for seed in 0..repetitions(1, 60) {
+        let workload = Workload::default();
+        let passed =
+            sim.run_one(seed, |run| workload.clone().add_to(run)).unwrap_or_else(|failure| panic!("{failure}"));
+
+        // Such a leader keeps its tries until it hears of its successor, and then logs how many it drops.
+        let mut dropped = 0;
+        for line in passed.lines.iter().map(ToString::to_string) {
+            if line.contains("has lost the group or its majority") {
+                dropped += line.rsplit_once("calls=").unwrap().1.parse::<usize>().unwrap();
+            }
+        }
+        assert!(workload.overlapping_tries() <= dropped, "seed {seed}: two tries overlap");
+    }
 }
 
 #[test]
