@@ -3,6 +3,7 @@
 use super::DiskSettings;
 use super::damage::MemoryFolder;
 use super::lies::{DiskLie, FileLies};
+use super::redb_format::HEADER_BYTES;
 use super::simulated::{SimulatedDisk, SimulatedFile, State};
 
 /// The cache of a disk that can lie. It is so small that nearly each page is read from the file.
@@ -63,6 +64,11 @@ impl SimulatedDisk {
     /// Lets the pages of the file return their content in a copy, whether a process uses it or not.
     pub(crate) fn revert_pages(&self, copy: &DiskCopy) {
         self.change_lies(|lies, file| lies.revert_pages(file, &copy.file));
+    }
+
+    /// Returns whether the file has had a synced commit since the copy. Until then, a lazy journal has all later work.
+    pub(crate) fn has_committed_since(&self, copy: &DiskCopy) -> bool {
+        self.file.0.lock().bytes.get(..HEADER_BYTES) != copy.file.get(..HEADER_BYTES)
     }
 
     /// Replaces the file with its copy, and keeps the journal. No process may use the disk.

@@ -94,7 +94,13 @@ impl Simulation {
         self.stop_for_damage(node);
         if self.rng.random_ratio(1, 3) {
             self.note(format!("fault: the file of node-{node} is replaced with an earlier copy"));
+            let is_old = self.hosts[node].disk().has_committed_since(&copy);
             self.hosts[node].disk().revert_file(&copy);
+            if !is_old {
+                // The journal still has all later work, so the node has lost nothing.
+                self.run_for(LOAD_TIME)?;
+                return self.await_repair(sim);
+            }
         } else {
             self.note(format!("fault: the directory of node-{node} is replaced with an earlier copy"));
             self.hosts[node].disk().revert_directory(&copy);
