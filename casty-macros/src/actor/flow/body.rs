@@ -206,8 +206,9 @@ impl Body<'_> {
                 );
                 self.report(name, message);
             } else if is_call && self.steps.iter().any(is_hidden) {
-                let message = "this flow has a step whose name its source does not show, and that may be a call of the same message; \
-                               give the added step a name of its own: make it a `calls` or a `children` with one item";
+                let message = "another step of this flow may send the same message, because its message is a variable or it comes from a \
+                               function; give the added step a name of its own, as in `flow.calls(\"name\", 1, vec![(target, message)])`, \
+                               or likewise with `children`";
                 self.report(name, message.to_owned());
             }
         }
