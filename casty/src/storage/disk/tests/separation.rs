@@ -325,9 +325,13 @@ fn a_store_that_closes_leaves_a_long_sweep_to_the_next_start() {
     let disk = FaultyDisk::default();
     let stores = disk.open(folder.path());
     let state = stores.state(GROUP).unwrap();
-    // Each row takes a step of its own.
-    put(&*state, 0..80, &vec![1; rows::SWEEP_BYTES]);
-    save_durably(&stores.log(GROUP).unwrap(), &*state, 1);
+    let log = stores.log(GROUP).unwrap();
+    // Each row takes a step of its own. One save of all rows can take so long on a busy machine that it counts as hanging.
+    for part in 0..10 {
+        put(&*state, part * 8..(part + 1) * 8, &vec![1; rows::SWEEP_BYTES]);
+        save_durably(&log, &*state, part + 1);
+    }
+    drop(log);
     disk.hold(true);
     stores.forget(GROUP, Box::new(|_| {})).unwrap();
     thread::scope(|scope| {
