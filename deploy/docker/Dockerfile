@@ -1,5 +1,5 @@
 # In the root of the repository: docker build --file deploy/docker/Dockerfile --tag shop .
-FROM rust:1.95.0-bookworm AS build
+FROM rust:1.100.1-bookworm AS build
 WORKDIR /source
 COPY . .
 # Two builds, so that the shop does not get the features of the command line tool.

@@ -176,6 +176,7 @@ impl Assistant {
 
     /// Returns whether the run was interrupted before a pause of a minute, and after it.
     #[flow]
+    #[allow(clippy::result_unit_err, reason = "a flow returns a `Result`, and this one never fails")]
     pub async fn ponder(flow: &mut Run<'_, Self>) -> Result<[bool; 2], ()> {
         let before = flow.with("before", |_, ctx| ctx.is_interrupted()).await;
         flow.sleep("pause", When::after(Duration::from_secs(60))).await;

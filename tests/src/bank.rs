@@ -80,7 +80,6 @@ impl Account {
     }
 }
 
-#[expect(clippy::panic, reason = "the tests need a handler that panics")]
 fn explode(id: &EntityId) {
     panic!("{id} explodes");
 }

@@ -94,7 +94,6 @@ impl Desk {
     }
 }
 
-#[expect(clippy::panic, reason = "the tests need a handler that panics")]
 fn fail(id: &EntityId) -> u64 {
     panic!("{id} panics");
 }

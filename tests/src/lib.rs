@@ -1,8 +1,6 @@
 //! Shared test support: actors, clusters of nodes within one process, a network that fails on command, and clusters of
 //! real processes with failing disks and networks.
 
-#![expect(clippy::expect_used, reason = "this is test code: a test panics when something impossible happens")]
-
 pub mod assistant;
 pub mod bank;
 pub mod bulk;

@@ -124,7 +124,7 @@ async fn measure() {
     }
     println!("a group of {} MB written in {:.1?}", megabytes(), started.elapsed());
     // The start of the log has to be deleted, so that the other node needs the state and not only the log.
-    for number in 0.. {
+    for number in 0..u64::MAX {
         if large.status().purged.is_some() {
             break;
         }
@@ -141,7 +141,7 @@ async fn measure() {
         for writer in 0..IN_FLIGHT as u64 {
             let (leader, written) = (leader.clone(), written.clone());
             tokio::spawn(async move {
-                for number in 0.. {
+                for number in 0..u64::MAX {
                     write(&leader, command(writer * 1_000 + number % 1_000, 1)).await;
                     written.fetch_add(1, Ordering::Relaxed);
                 }

@@ -60,7 +60,6 @@ impl Lines {
     /// # Panics
     ///
     /// Panics with all lines if the stream ends, or a minute passes, without such a line.
-    #[expect(clippy::panic, reason = "a missing line fails the test")]
     pub async fn after(&self, text: &str) -> String {
         let mut from_start = Self { lines: self.lines.clone(), position: 0 };
         let search = async {

@@ -1,5 +1,4 @@
 //! Prints the public items of a crate, one on each line. It reads them from the JSON output of `rustdoc`.
-#![expect(clippy::print_stdout, reason = "the program prints a list")]
 
 use std::collections::BTreeSet;
 use std::env;

@@ -86,7 +86,7 @@ impl DiskFault {
                 }
             }
             Self::StalePages => {
-                let pages = file.chunks_exact_mut(PAGE).zip(earlier.chunks_exact(PAGE));
+                let pages = file.as_chunks_mut::<PAGE>().0.iter_mut().zip(earlier.as_chunks::<PAGE>().0);
                 for (page, earlier) in pages.filter(|(page, earlier)| page != earlier).sample(rng, DAMAGED_PAGES) {
                     page.copy_from_slice(earlier);
                 }

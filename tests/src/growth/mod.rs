@@ -1,8 +1,6 @@
 //! The program `growth`: a cluster of three nodes grows under a light load, and shrinks again. The clock is paused and the network is
 //! in memory, so a hundred nodes fit into one thread, and times are those of the protocols alone.
 
-#![expect(clippy::print_stdout, reason = "this is a program")]
-
 mod pause;
 mod plot;
 

@@ -6,8 +6,6 @@
 //!
 //! The clients have a core of their own, as if they were on other machines.
 
-#![expect(clippy::print_stdout, reason = "a command-line program prints its results")]
-
 mod client;
 mod node;
 mod plot;

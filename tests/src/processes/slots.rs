@@ -368,7 +368,6 @@ impl Processes {
     }
 
     /// Prints the end of every log.
-    #[expect(clippy::print_stderr, reason = "the logs explain why a test fails")]
     fn show_logs(&self) {
         for (node, slot) in self.slots.iter().enumerate() {
             for incarnation in 1..=slot.incarnation {

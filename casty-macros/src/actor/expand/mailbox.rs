@@ -41,6 +41,7 @@ pub(super) fn mailbox(model: &Model, names: &Names<'_>) -> TokenStream {
             private_bounds,
             private_interfaces,
             unreachable_pub,
+            clippy::empty_enums,
             clippy::enum_variant_names,
             clippy::large_enum_variant
         )]

@@ -45,8 +45,8 @@ async fn a_node_without_a_log_starts_the_group_anew() {
         soon("the leadership moves", cluster.nodes[leader].group.transfer(key(next))).await.unwrap();
     }
     let (_, last) = cluster.leader_among(&[0]).await;
-    for lost in 0..3 {
-        cluster.nodes[lost].host.shutdown().await;
+    for lost in &cluster.nodes[..3] {
+        lost.host.shutdown().await;
     }
     cluster.add(3, &RaftSettings::default(), &[], |_| {}).await;
     soon("the new node leads", cluster.nodes[3].group.take_over(0, |_| Vec::new())).await.unwrap();

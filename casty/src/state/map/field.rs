@@ -124,7 +124,7 @@ fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateErr
     if !state.names().any(|stored| stored == name) {
         return Ok(None);
     }
-    let earlier = Some(state.version()).filter(|_| !state.is_current());
+    let earlier = (!state.is_current()).then(|| state.version());
     let mut map = RawMap::restored(state.__load::<Saved>(name)?, earlier);
     map.program = state.own_version();
     map.watch_variants(split_name(name).0);

@@ -46,8 +46,8 @@ impl Place<'_> {
             Self::Forgotten(group) => ([7, group.into(), 0], &[]),
         };
         let mut words = [0; NUMBERS_MAX * size_of::<u64>()];
-        for (word, number) in words.chunks_exact_mut(size_of::<u64>()).zip(place.iter().chain(numbers)) {
-            word.copy_from_slice(&number.to_le_bytes());
+        for (word, number) in words.as_chunks_mut().0.iter_mut().zip(place.iter().chain(numbers)) {
+            *word = number.to_le_bytes();
         }
         stable_hash_parts(&[&words, key, bytes])
     }

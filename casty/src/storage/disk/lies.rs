@@ -98,7 +98,7 @@ impl FileLies {
                 self.wrong.insert(number, WrongPage::Bytes(page));
             }
             DiskLie::StalePage => {
-                let others = self.overwritten.iter().map(Vec::as_slice).chain(file.chunks_exact(PAGE));
+                let others = self.overwritten.iter().map(Vec::as_slice).chain(pages_of(file));
                 let others = others.filter(|other| *other != page);
                 if let Some(stale) = others.max_by_key(|other| likeness(other, page)) {
                     self.wrong.insert(number, WrongPage::Bytes(stale.to_vec()));
@@ -114,7 +114,7 @@ impl FileLies {
 
     /// Lets all pages but the header return what they have in an earlier copy of the file.
     pub(super) fn revert_pages(&mut self, file: &[u8], earlier: &[u8]) {
-        for (number, (page, earlier)) in file.chunks_exact(PAGE).zip(earlier.chunks_exact(PAGE)).enumerate().skip(1) {
+        for (number, (page, earlier)) in pages_of(file).zip(pages_of(earlier)).enumerate().skip(1) {
             if page != earlier {
                 self.wrong.insert(number, WrongPage::Bytes(earlier.to_vec()));
             }
@@ -209,7 +209,11 @@ impl FileLies {
 }
 
 fn page_of(file: &[u8], number: usize) -> Option<&[u8]> {
-    file.chunks_exact(PAGE).nth(number)
+    file.as_chunks::<PAGE>().0.get(number).map(|page| page.as_slice())
+}
+
+fn pages_of(file: &[u8]) -> impl Iterator<Item = &[u8]> {
+    file.as_chunks::<PAGE>().0.iter().map(|page| page.as_slice())
 }
 
 /// Returns in how many places two pages have the same data.

@@ -72,7 +72,7 @@ pub fn parse(data: &[u8], file: &Path) -> Result<Vec<Flight>, RowsError> {
 /// Finds the delimiter and the header. The returned reader continues with the first row of flights.
 fn find_header(source: Source<'_>) -> Result<(Reader<&[u8]>, Columns), RowsError> {
     let (mut longest, mut fault) = (0, None);
-    for delimiter in [b',', b';', b'\t', b'|'] {
+    for delimiter in *b",;\t|" {
         // `flexible` accepts rows whose length differs from the header's. `Columns` reports them, because the error of
         // the csv crate does not name the file.
         let mut options = ReaderBuilder::new();
@@ -103,7 +103,7 @@ fn utf8(data: &[u8]) -> Cow<'_, [u8]> {
         [0xfe, 0xff, ..] | [0, _, ..] => u16::from_be_bytes,
         _ => return data.into(),
     };
-    let units: Vec<u16> = data.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+    let units: Vec<u16> = data.as_chunks().0.iter().copied().map(unit).collect();
     String::from_utf16_lossy(&units).into_bytes().into()
 }
 

@@ -4,8 +4,6 @@
 //! clients, makes [visits](visit) that leave nothing behind, so the live data stays constant. The program prints the memory
 //! of each node once a minute, and fails if it still grows at the end.
 
-#![expect(clippy::print_stdout, reason = "a command-line program prints its results")]
-
 mod memory;
 mod node;
 mod visit;
@@ -100,7 +98,7 @@ async fn soak(minutes: u16) -> Result<(), BoxError> {
 async fn connect_clients(seeds: Vec<String>, counts: Arc<VisitCounts>) {
     let mut ticks = interval(CLIENT_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         ticks.tick().await;
         if let Err(error) = run_client(number, &seeds, &counts).await {
             counts.record(Err(error));

@@ -92,7 +92,7 @@ pub(crate) async fn run(id: String, directory: PathBuf, seed: Option<String>) ->
 async fn make_visits(node_id: String, node: Arc<Node>, rooms: Entities<Room>, counts: Arc<VisitCounts>) {
     let mut ticks = interval(VISIT_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         ticks.tick().await;
         let id = format!("{node_id}-{number}");
         let result = async {

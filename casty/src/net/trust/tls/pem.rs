@@ -97,7 +97,7 @@ fn is_label(part: &str) -> bool {
 /// Decodes UTF-8 or UTF-16, with or without a byte-order mark.
 fn text(file: &[u8]) -> String {
     let units = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = file.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+        let units: Vec<u16> = file.as_chunks().0.iter().copied().map(unit).collect();
         String::from_utf16_lossy(&units)
     };
     match file {

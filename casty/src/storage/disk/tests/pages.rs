@@ -388,7 +388,7 @@ async fn write_until_power_loss(disk: &SimulatedDisk, seed: u64) -> SimulatedDis
         if seed % 8 == 4 {
             durably(|done| stores.rise(1, "0.1.1", done)).await.unwrap();
         }
-        for round in 1.. {
+        for round in 1..u64::MAX {
             for number in (0..10).map(|_| rng.random_range(0..ROWS)) {
                 table.write(&[Change::Put(&number.to_be_bytes(), &value(number, round))]).unwrap();
             }
