@@ -127,13 +127,13 @@ pub(super) fn open(name: &str, object: &[u8], keys: &[ArchiveKey]) -> Result<Vec
 
 #[cfg(feature = "lz4")]
 fn compress(content: Vec<u8>) -> (u8, Vec<u8>) {
-    (COMPRESSED, lz4_flex::compress_prepend_size(&content))
+    (COMPRESSED, lz4_flex::block::compress_prepend_size(&content))
 }
 
 #[cfg(feature = "lz4")]
 fn expand(name: &str, content: &[u8]) -> Result<Vec<u8>, ArchiveError> {
     let sized = lz4_flex::block::uncompressed_size(content).ok().filter(|(bytes, _)| *bytes <= OBJECT_BYTES_MAX);
-    let expanded = sized.and_then(|(bytes, content)| lz4_flex::decompress(content, bytes).ok());
+    let expanded = sized.and_then(|(bytes, content)| lz4_flex::block::decompress(content, bytes).ok());
     expanded.ok_or_else(|| ArchiveError::damaged(name, "it cannot be decompressed"))
 }
 

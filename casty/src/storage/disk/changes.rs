@@ -1,9 +1,9 @@
 //! Applies work to the tables of the file.
 
-use std::ops::{RangeBounds, RangeInclusive};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
+use redb::{KeyRange, ReadableTable, StorageError, Table, Value, WriteTransaction};
 
 use super::checksum::Place;
 use super::point_in_time::Moments;
@@ -198,7 +198,7 @@ impl<'a> Tables<'a> {
         Ok(purged == Some(at))
     }
 
-    fn remove_entries(&mut self, range: impl RangeBounds<(u16, u64)>) -> Result<(), StorageError> {
+    fn remove_entries(&mut self, range: impl KeyRange<(u16, u64)>) -> Result<(), StorageError> {
         self.entries.retain_in(range, |_, _| false)
     }
 

@@ -169,7 +169,7 @@ impl CheckedFile {
     /// Reads from the disk if the system allows that. The read does not count for the [pace](super::read_pace) of the calls.
     fn read_from_disk(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let direct = self.checks.direct.as_ref().and_then(|direct| direct.read(offset, out));
-        direct.unwrap_or_else(|| self.file.backend().read(offset, out))
+        direct.unwrap_or_else(|| Ok(self.file.backend().read(offset, out)?))
     }
 
     /// Reads after a mismatch. The caller holds `writing`.
@@ -247,27 +247,27 @@ impl fmt::Debug for CheckedBackend {
 }
 
 impl StorageBackend for CheckedBackend {
-    fn len(&self) -> io::Result<u64> {
-        self.0.file.len()
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.0.file.len()?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read(offset, out)
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.0.read(offset, out)?)
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.set_len(length)
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        Ok(self.0.set_len(length)?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.0.file.sync_data()
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.0.file.sync_data()?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write(offset, data)
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.0.write(offset, data)?)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.0.file.backend().close()
     }
 

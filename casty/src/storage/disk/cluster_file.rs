@@ -53,9 +53,8 @@ impl ClusterFile {
 
     fn open(path: PathBuf, file: fs::File, identity: &Identity) -> io::Result<Self> {
         let unfinished = Unfinished(Some(path.clone()));
-        let store = StoreFile::open_on(path, identity, &DiskSettings::default(), None, PageChecks::default(), || {
-            FileBackend::new(file)
-        });
+        let backend = FileBackend::new(file);
+        let store = StoreFile::open_on(path, identity, &DiskSettings::default(), None, PageChecks::default(), backend);
         Ok(Self { store: store.map_err(cause)?, unfinished })
     }
 

@@ -35,7 +35,7 @@ pub(super) enum Journal {
 
 impl JournalFolder for PathBuf {
     fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
-        Ok(Box::new(FileBackend::new(private::open_file(&self.join(JOURNAL))?).map_err(io::Error::other)?))
+        Ok(Box::new(FileBackend::new(private::open_file(&self.join(JOURNAL))?)))
     }
 
     fn mark(&self) -> io::Result<Option<Marker>> {

@@ -1,8 +1,6 @@
 //! Copies a file, or single groups of it.
 
-use std::ops::RangeBounds;
-
-use redb::{Database, Key, ReadTransaction, TableDefinition, Value};
+use redb::{Database, Key, KeyRange, ReadTransaction, ReadableTable, TableDefinition, Value};
 
 use super::changes::Tables;
 use super::point_in_time::Moments;
@@ -69,11 +67,11 @@ pub(super) fn group(read: &ReadTransaction, to: &Database, group: GroupId) -> Re
     }
 }
 
-fn copy<'a, K: Key + 'static, V: Value + 'static>(
+fn copy<K: Key + 'static, V: Value + 'static>(
     read: &ReadTransaction,
     to: &Database,
     table: TableDefinition<'_, K, V>,
-    range: impl RangeBounds<K::SelfType<'a>> + 'a,
+    range: impl KeyRange<K>,
 ) -> Result<(), redb::Error> {
     let from = read.open_table(table)?;
     let mut rows = from.range(range)?.peekable();

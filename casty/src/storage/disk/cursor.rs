@@ -1,12 +1,12 @@
 //! Walks through the rows of a generation.
 
-use redb::{AccessGuard, Range, StorageError};
+use redb::{OwnedAccessGuard, OwnedRange, StorageError};
 
 use super::rows::{self, Generation, RowKey, RowValue, RowsView};
 use crate::base::{Direction, GroupId};
 
 /// A row of the file.
-pub(super) struct Row(AccessGuard<'static, RowKey>, AccessGuard<'static, RowValue>);
+pub(super) struct Row(OwnedAccessGuard<RowKey>, OwnedAccessGuard<RowValue>);
 
 impl Row {
     fn generation(&self) -> Generation {
@@ -28,20 +28,20 @@ pub(super) struct Cursor {
     of: Generation,
     direction: Direction,
     /// All rows of the file from the start on.
-    rows: Range<'static, RowKey, RowValue>,
+    rows: OwnedRange<RowKey, RowValue>,
     row: Option<Row>,
 }
 
 impl Cursor {
     /// Returns a cursor that goes up from a key.
     pub(super) fn up_from(view: &RowsView, of: Generation, key: &[u8]) -> Result<Self, StorageError> {
-        Ok(Self { of, direction: Direction::Up, rows: view.range(of.key(key)..)?, row: None })
+        Ok(Self { of, direction: Direction::Up, rows: view.range_owned(of.key(key)..)?, row: None })
     }
 
     /// Returns a cursor that goes down from the last row before a key, or else from the last of all.
     pub(super) fn down_from(view: &RowsView, of: Generation, until: Option<&[u8]>) -> Result<Self, StorageError> {
         let start = until.map_or(of.end(), |until| of.key(until));
-        Ok(Self { of, direction: Direction::Down, rows: view.range(..start)?, row: None })
+        Ok(Self { of, direction: Direction::Down, rows: view.range_owned(..start)?, row: None })
     }
 
     /// Returns the row to which the cursor has moved last.

@@ -107,7 +107,7 @@ impl StoreFile {
         }
 
         let checks = PageChecks { direct: DirectFile::open(&path), ..PageChecks::of_node(damage) };
-        let mut store = Self::open_on(path, identity, settings, Some(lock), checks, || FileBackend::new(file))?;
+        let mut store = Self::open_on(path, identity, settings, Some(lock), checks, FileBackend::new(file))?;
         // Check this before anything is written. This release could mistake data of a later release for leftovers and remove it.
         if let Some((level, release)) = store.read(tables::read_level)?.filter(|(level, _)| *level > newest) {
             return Err(StoreError::Later { folder: folder.to_owned(), level, release });
@@ -138,24 +138,24 @@ impl StoreFile {
         // From now on, the file may lack writes.
         let marker = Marker::create(folder).map_err(io)?;
         let delayed = period.map(|period| DelayedSync::start(file.try_clone()?, period)).transpose().map_err(io)?;
-        let file = self.guarded(|_| Ok(FileBackend::new(file)?))?;
+        let file = FileBackend::new(file);
         self.journal = Journal::Lazy(LazyJournal::new(Box::new(file), epoch.number, delayed, Some(marker)));
         Ok(())
     }
 
     /// Opens a file of any name through a custom storage backend.
-    pub(super) fn open_on<B: StorageBackend>(
+    pub(super) fn open_on(
         path: PathBuf,
         identity: &Identity,
         settings: &DiskSettings,
         lock: Option<FolderLock>,
         checks: PageChecks,
-        backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
+        backend: impl StorageBackend,
     ) -> Result<Self, StoreError> {
         let full_disk = Arc::<FullDisk>::default();
         let read_pace = Arc::new(ReadPace::of(identity.node.as_str()));
         let damage = checks.damage.clone();
-        let file = PatientFile::new(Box::new(guarded(&path, || Ok(backend()?))?), full_disk.clone(), read_pace.clone());
+        let file = PatientFile::new(Box::new(backend), full_disk.clone(), read_pace.clone());
         file.set_current(true);
         let database = OpenDatabase::open(&path, file, checks, settings.cache_bytes)?;
         damage.forget_verdict();
@@ -369,6 +369,6 @@ fn create(folder: &Path) -> Result<(), StoreError> {
     let unfinished = folder.join(UNFINISHED);
     let file = private::open_file(&unfinished).map_err(io)?;
     file.set_len(0).map_err(io)?;
-    guarded(&unfinished, || Ok(builder().create_with_backend(FileBackend::new(file)?)?))?;
+    guarded(&unfinished, || Ok(builder().create_with_backend(FileBackend::new(file))?))?;
     std::fs::rename(&unfinished, folder.join(FILE)).and_then(|()| sync_folder(folder)).map_err(io)
 }

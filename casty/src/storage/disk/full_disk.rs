@@ -161,11 +161,11 @@ impl PatientFile {
     }
 
     pub(super) fn len(&self) -> io::Result<u64> {
-        self.file.len()
+        Ok(self.file.len()?)
     }
 
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.pace.read(out.len(), &mut || self.file.read(offset, out))?;
+        self.pace.read(out.len(), &mut || Ok(self.file.read(offset, out)?))?;
         if self.is_incomplete.load(Ordering::Acquire) {
             self.unsynced.lock().writes().for_each(|(at, data)| overlay(offset, out, at, data));
         }
@@ -174,10 +174,10 @@ impl PatientFile {
 
     pub(super) fn set_len(&self, length: u64) -> io::Result<()> {
         if !self.is_current() {
-            return self.file.set_len(length);
+            return Ok(self.file.set_len(length)?);
         }
         // Most file systems need no space for this. On others, reads wait too.
-        while let Err(why) = self.file.set_len(length) {
+        while let Err(why) = self.file.set_len(length).map_err(io::Error::from) {
             if !is_full(&why) || !self.disk.wait(&why) {
                 return Err(why);
             }
@@ -188,7 +188,7 @@ impl PatientFile {
 
     pub(super) fn sync_data(&self) -> io::Result<()> {
         if !self.is_current() {
-            return self.file.sync_data();
+            return Ok(self.file.sync_data()?);
         }
         let commit = self.disk.is_committing.load(Ordering::Relaxed);
         loop {
@@ -206,10 +206,10 @@ impl PatientFile {
 
     pub(super) fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         if !self.is_current() {
-            return self.file.write(offset, data);
+            return Ok(self.file.write(offset, data)?);
         }
         let mut unsynced = self.unsynced.lock();
-        match self.file.write(offset, data) {
+        match self.file.write(offset, data).map_err(io::Error::from) {
             Err(why) if is_full(&why) && self.disk.may_wait() => {
                 self.is_incomplete.store(true, Ordering::Release);
             }

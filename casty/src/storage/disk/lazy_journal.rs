@@ -60,14 +60,15 @@ impl LazyJournal {
             return Ok(true);
         }
         let is_promise = work.any(Work::is_promise);
+        let sync = || self.file.sync_data().map_err(io::Error::from);
         let synced = || match &self.delayed {
             // A sync that has failed may have dropped earlier frames, and a start reads none behind a gap.
-            Some(delayed) if is_promise => self.file.sync_data().and_then(|()| delayed.check()),
-            None if is_promise => self.file.sync_data(),
+            Some(delayed) if is_promise => sync().and_then(|()| delayed.check()),
+            None if is_promise => sync(),
             Some(delayed) => delayed.request(),
             None => Ok(()),
         };
-        let result = self.file.write(written.next.offset, &frame).and_then(|()| synced());
+        let result = self.file.write(written.next.offset, &frame).map_err(io::Error::from).and_then(|()| synced());
         written.next.offset += frame.len() as u64;
         result.map(|()| true)
     }
@@ -76,7 +77,7 @@ impl LazyJournal {
     pub(super) fn wipe(&self) -> io::Result<()> {
         debug_assert_eq!(self.written.lock().next.offset, 0, "the store's file lacks some frames");
         self.file.set_len(0)?;
-        self.file.sync_data()
+        Ok(self.file.sync_data()?)
     }
 
     /// Begins again from the start, because the file is synced.

@@ -155,8 +155,7 @@ impl StoreFile {
         // The copy is at most about as large as the file.
         super::check_backup_room(folder, fs::metadata(self.path()).map_or(0, |file| file.len())).map_err(io)?;
 
-        let backend = private::open_file(&part).and_then(|part| FileBackend::new(part).map_err(io::Error::other));
-        let backend = PatientFile::plain(Box::new(backend.map_err(io)?));
+        let backend = PatientFile::plain(Box::new(FileBackend::new(private::open_file(&part).map_err(io)?)));
         let copy = OpenDatabase::open(&part, backend, PageChecks::default(), DiskSettings::default().cache_bytes)?;
         let copied = self.read_with_backlog(|read, backlog| copies::whole(read, backlog, &copy.database));
         copied.map_err(|why| copy.read_failure(&part).unwrap_or(why))?;

@@ -7,6 +7,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use redb::ReadableTable;
 
 use super::file::StoreFile;
 use super::rows::{self, Generation, ROWS};

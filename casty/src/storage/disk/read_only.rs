@@ -7,8 +7,8 @@ use std::io;
 use std::path::Path;
 
 use parking_lot::Mutex;
-use redb::StorageBackend;
 use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
 
 /// The size in bytes of the pages in which writes are held.
 const PAGE: usize = 4096;
@@ -31,7 +31,7 @@ struct Written {
 
 impl ReadOnlyFile {
     pub(super) fn open(path: &Path) -> Result<Self, redb::Error> {
-        Ok(Self::new(Box::new(FileBackend::new(File::open(path)?)?))?)
+        Ok(Self::new(Box::new(FileBackend::new(File::open(path)?)))?)
     }
 
     pub(super) fn new(file: Box<dyn StorageBackend>) -> io::Result<Self> {
@@ -43,7 +43,7 @@ impl ReadOnlyFile {
 
 impl Written {
     /// Reads bytes of one page.
-    fn read(&self, file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, file: &dyn StorageBackend, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         if let Some(page) = self.pages.get(&(offset / PAGE as u64)) {
             out.copy_from_slice(&page[within(offset)..][..out.len()]);
             return Ok(());
@@ -57,14 +57,14 @@ impl Written {
 }
 
 impl StorageBackend for ReadOnlyFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.written.lock().length)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let written = self.written.lock();
         if offset + out.len() as u64 > written.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
         if written.pages.is_empty() && offset + out.len() as u64 <= written.from_file {
             drop(written);
@@ -79,7 +79,7 @@ impl StorageBackend for ReadOnlyFile {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         if length < written.length {
             written.from_file = written.from_file.min(length);
@@ -93,11 +93,11 @@ impl StorageBackend for ReadOnlyFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut written = self.written.lock();
         let mut at = offset;
         let (first, rest) = data.split_at(data.len().min(PAGE - within(offset)));

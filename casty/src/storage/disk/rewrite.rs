@@ -12,7 +12,7 @@ use std::{fs, io, thread};
 
 use bytes::Bytes;
 use redb::backends::FileBackend;
-use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTableMetadata, StorageBackend};
+use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable, ReadableTableMetadata, StorageBackend};
 
 use super::checked::PageChecks;
 use super::commits::make_recoverable;
@@ -54,13 +54,13 @@ pub(super) type Check<'a> = &'a mut dyn FnMut(Stage) -> io::Result<()>;
 
 /// Rewrites the file. Afterwards the folder has nothing that earlier work has removed. This blocks.
 pub(super) fn rewrite(writer: &Writer, check: Check<'_>) -> io::Result<()> {
-    rewrite_on(writer, |file| FileBackend::new(file).map_err(io::Error::other), check)
+    rewrite_on(writer, FileBackend::new, check)
 }
 
 /// Rewrites the file, and writes the copy through a custom storage backend.
 pub(super) fn rewrite_on<B: StorageBackend>(
     writer: &Writer,
-    backend: impl FnOnce(fs::File) -> io::Result<B>,
+    backend: impl FnOnce(fs::File) -> B,
     check: Check<'_>,
 ) -> io::Result<()> {
     let file = writer.file()?;
@@ -73,7 +73,7 @@ pub(super) fn rewrite_on<B: StorageBackend>(
     wait_for_sweeps(writer, &file, check)?;
 
     let rewrite = Rewrite::begin(writer, &file, folder);
-    let copy = rewrite.open_copy(backend(rewrite.create_file()?)?)?;
+    let copy = rewrite.open_copy(backend(rewrite.create_file()?))?;
     rewrite.copy_rows(&copy.database, check)?;
     let old = rewrite.replace_file(copy, check)?;
     drop(rewrite);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use tokio::time::sleep;
 
 use super::checked::PageChecks;
@@ -109,8 +109,7 @@ impl SimulatedDisk {
     /// Opens a store on this disk, with the writer on the caller's runtime.
     pub(crate) fn open(&self, identity: &Identity) -> Result<DiskStores, StoreError> {
         let (path, settings, file) = (Path::new("simulated"), self.settings(), self.file.clone());
-        let mut store =
-            StoreFile::open_on(path.join(FILE), identity, &settings, None, self.checks(), move || Ok(file))?;
+        let mut store = StoreFile::open_on(path.join(FILE), identity, &settings, None, self.checks(), file)?;
         // There is no marker, so the file alone has to tell whether synced frames follow.
         let last_run = match (self.is_lazy, self.stopped) {
             (true, true) => LastRun::Stopped,
@@ -442,31 +441,31 @@ impl State {
 }
 
 impl StorageBackend for SimulatedFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().bytes.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let mut state = self.0.lock();
         let bytes = state.bytes.get(offset as usize..offset as usize + out.len());
-        out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
-        state.lies.as_mut().map_or(Ok(()), |lies| lies.read(offset as usize, out))
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
+        Ok(state.lies.as_mut().map_or(Ok(()), |lies| lies.read(offset as usize, out))?)
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
-        self.0.lock().write(|| Write::Length(length))
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
+        Ok(self.0.lock().write(|| Write::Length(length))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut state = self.0.lock();
         if state.failed {
-            return state.check();
+            return Ok(state.check()?);
         }
         if state.drops_syncs {
             if let Some(writes) = state.unsynced.last_mut() {
                 writes.clear();
             }
-            return Err(io::ErrorKind::StorageFull.into());
+            return Err(BackendError::Io(io::ErrorKind::StorageFull.into()));
         }
         if !state.process_ended && state.unsynced.last().is_some_and(|part| !part.is_empty()) {
             state.unsynced.push(Vec::new());
@@ -474,7 +473,7 @@ impl StorageBackend for SimulatedFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.0.lock();
         // redb completes a synced transaction by writing the header of its file.
         state.process_ended |= state.kills_at_sync && offset == 0;
@@ -482,6 +481,6 @@ impl StorageBackend for SimulatedFile {
         if let State { lies: Some(lies), bytes, .. } = &mut *state {
             lies.write(bytes, offset as usize, data);
         }
-        state.write(|| Write::At(offset, data.to_vec()))
+        Ok(state.write(|| Write::At(offset, data.to_vec()))?)
     }
 }

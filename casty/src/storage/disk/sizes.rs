@@ -40,7 +40,7 @@ impl Sizes {
         group: GroupId,
         snapshot: SnapshotPlace,
     ) -> Result<Option<Self>, redb::Error> {
-        let row = read.open_table(NODE)?.get(&*key_of(group))?;
+        let row = read.open_table(NODE)?.get_owned(&*key_of(group))?;
         Ok(row.and_then(|row| Self::decode(row.value(), group, snapshot)))
     }
 

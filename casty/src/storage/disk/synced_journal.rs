@@ -88,13 +88,13 @@ impl Backlog {
 }
 
 fn zero_frames(file: &dyn StorageBackend, layout: JournalLayout) -> io::Result<()> {
-    (0..layout.last_page()).step_by(PAGE_BYTES).try_for_each(|offset| file.write(offset, &[0; PAGE_BYTES]))
+    (0..layout.last_page()).step_by(PAGE_BYTES).try_for_each(|offset| Ok(file.write(offset, &[0; PAGE_BYTES])?))
 }
 
 fn write_stamp(file: &dyn StorageBackend, layout: JournalLayout, epoch: u64) -> io::Result<()> {
     let stamp = frames::stamp(epoch);
     file.write(layout.last_page(), &[&[0; PAGE_BYTES][stamp.len()..], &stamp].concat())?;
-    file.sync_data()
+    Ok(file.sync_data()?)
 }
 
 impl SyncedJournal {

@@ -127,7 +127,7 @@ pub(super) fn read_owner(read: &ReadTransaction) -> Result<Owner, redb::Error> {
 }
 
 pub(super) fn read_record(read: &ReadTransaction) -> Result<Option<Bytes>, redb::Error> {
-    let Some(record) = read.open_table(NODE)?.get(KEY_RECORD)? else { return Ok(None) };
+    let Some(record) = read.open_table(NODE)?.get_owned(KEY_RECORD)? else { return Ok(None) };
     Ok(Some(Bytes::copy_from_slice(Place::Node(KEY_RECORD).open(record.value())?)))
 }
 
@@ -245,7 +245,8 @@ pub(super) fn read_log_without_entries(read: &ReadTransaction, group: GroupId) -
     let vote = read.open_table(VOTES)?.get(group.0)?.map(|row| vote(group.0, row.value())).transpose()?;
     let purged = read.open_table(PURGED)?.get(group.0)?.map(|row| row.value());
     let purged = purged.map(|row| position(Place::Purged(group.0), row)).transpose()?;
-    let forgotten = forgotten(read)?.map(|table| table.get(group.0)).transpose()?.flatten().map(|row| row.value());
+    let forgotten =
+        forgotten(read)?.map(|table| table.get_owned(group.0)).transpose()?.flatten().map(|row| row.value());
     let forgotten = forgotten.map(|row| position(Place::Forgotten(group.0), row)).transpose()?;
     Ok(StoredLog { purged, entries: Vec::new(), vote, forgotten })
 }
@@ -278,7 +279,8 @@ pub(super) fn read_sizes(
     range: &Range<u64>,
     bytes_max: u64,
 ) -> Result<Vec<u32>, redb::Error> {
-    let mut rows = read.open_table(ENTRIES)?.range((group.0, range.start)..(group.0, range.end))?;
+    let entries = read.open_table(ENTRIES)?;
+    let mut rows = entries.range((group.0, range.start)..(group.0, range.end))?;
     let mut sizes = Vec::new();
     let mut bytes = 0;
     for index in range.clone() {
@@ -370,7 +372,7 @@ pub(super) fn read_snapshot(
     read: &ReadTransaction,
     group: GroupId,
 ) -> Result<Option<(StoredSnapshot, SnapshotPlace)>, redb::Error> {
-    let Some(row) = read.open_table(SNAPSHOTS)?.get(group.0)? else { return Ok(None) };
+    let Some(row) = read.open_table(SNAPSHOTS)?.get_owned(group.0)? else { return Ok(None) };
     let (place, (.., extent, meta)) = (place_of(group, row.value())?, row.value());
     let mut head = Vec::new();
     for part in read.open_table(PARTS)?.range((group.0, 0)..=(group.0, u32::MAX))? {
@@ -421,7 +423,7 @@ pub(super) fn sweep_key(Generation { group, number }: Generation) -> String {
 
 /// Returns the position of a group's snapshot.
 pub(super) fn snapshot_place(read: &ReadTransaction, group: GroupId) -> Result<Option<SnapshotPlace>, redb::Error> {
-    let row = read.open_table(SNAPSHOTS)?.get(group.0)?;
+    let row = read.open_table(SNAPSHOTS)?.get_owned(group.0)?;
     Ok(row.map(|row| place_of(group, row.value())).transpose()?)
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 use super::super::checked::PageChecks;
 use super::super::file::{FILE, StoreFile};
@@ -108,7 +108,7 @@ impl FaultyDisk {
     /// Opens the file without its journal.
     pub(super) fn bare_file(&self, folder: &Path) -> StoreFile {
         let settings = DiskSettings { cache_bytes: 1 << 20, ..DiskSettings::default() };
-        let backend = || Ok(FaultyFile(self.0.clone(), STORE));
+        let backend = FaultyFile(self.0.clone(), STORE);
         StoreFile::open_on(folder.join(FILE), &identity(), &settings, None, PageChecks::default(), backend).unwrap()
     }
 
@@ -291,11 +291,11 @@ impl State {
 }
 
 impl StorageBackend for FaultyFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.state.lock().files[self.1].bytes.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let mut state = self.0.state.lock();
         state.bytes_read += out.len();
         match &mut state.reads_held {
@@ -312,15 +312,16 @@ impl StorageBackend for FaultyFile {
             None => {}
         }
         if state.unreadable {
-            return Err(io::Error::other("the disk cannot be read"));
+            return Err(io::Error::other("the disk cannot be read").into());
         }
         let end = offset as usize + out.len();
-        let bytes = state.files[self.1].bytes.get(offset as usize..end).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes =
+            state.files[self.1].bytes.get(offset as usize..end).ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut state = self.0.state.lock();
         // As in most file systems, the new part takes no space before it is written.
         state.check()?;
@@ -329,7 +330,7 @@ impl StorageBackend for FaultyFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut state = self.0.state.lock();
         state.waiting = true;
         self.0.changed.notify_all();
@@ -342,12 +343,12 @@ impl StorageBackend for FaultyFile {
         state.allowed = state.allowed.saturating_sub(1);
         state.check()?;
         if state.journal_fails && self.1 == JOURNAL {
-            return Err(io::Error::other("the journal is on a bad block"));
+            return Err(io::Error::other("the journal is on a bad block").into());
         }
         let file = &mut state.files[self.1];
         if state.full_at_sync {
             file.unsynced.clear();
-            return Err(io::ErrorKind::StorageFull.into());
+            return Err(BackendError::Io(io::ErrorKind::StorageFull.into()));
         }
         for write in file.unsynced.drain(..) {
             write.apply(&mut file.durable);
@@ -357,7 +358,7 @@ impl StorageBackend for FaultyFile {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut state = self.0.state.lock();
         state.check_space()?;
         let file = &mut state.files[self.1];

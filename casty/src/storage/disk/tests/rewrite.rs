@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::{fs, io, thread};
 
-use redb::StorageBackend;
 use redb::backends::FileBackend;
+use redb::{BackendError, StorageBackend};
 use tempfile::TempDir;
 
 use super::super::file::{FILE, UNFINISHED};
@@ -155,29 +155,30 @@ fn a_store_continues_after_a_rewrite_that_ends_at_any_stage() {
 struct Scarce(FileBackend, Arc<AtomicI64>);
 
 impl Scarce {
-    fn spend(&self) -> io::Result<()> {
-        if self.1.fetch_sub(1, Ordering::SeqCst) > 0 { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+    fn spend(&self) -> Result<(), BackendError> {
+        let has_room = self.1.fetch_sub(1, Ordering::SeqCst) > 0;
+        if has_room { Ok(()) } else { Err(BackendError::Io(io::ErrorKind::StorageFull.into())) }
     }
 }
 
 impl StorageBackend for Scarce {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         self.spend().and_then(|()| self.0.set_len(length))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.spend()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.spend().and_then(|()| self.0.write(offset, data))
     }
 }
@@ -186,7 +187,7 @@ impl StorageBackend for Scarce {
 fn a_full_disk_ends_only_the_copy_and_later_lets_writes_to_the_new_file_wait() {
     let mut filled = Filled::new(Fsync::EveryCommit);
     let room = Arc::new(AtomicI64::new(0));
-    let backend = |file| Ok(Scarce(FileBackend::new(file).unwrap(), room.clone()));
+    let backend = |file| Scarce(FileBackend::new(file), room.clone());
     let mut failures = 0;
     while rewrite_on(&filled.stores.writer, backend, &mut |_| Ok(())).is_err() {
         assert!(!filled.stores.is_full() && !filled.folder.path().join(UNFINISHED).exists());

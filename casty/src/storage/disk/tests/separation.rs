@@ -47,7 +47,7 @@ pub(super) fn step(
 pub(super) fn open_without_planner(folder: &Path) -> DiskStores {
     let path = folder.join(FILE);
     let file = private::open_file(&path).unwrap();
-    let backend = || redb::backends::FileBackend::new(file);
+    let backend = redb::backends::FileBackend::new(file);
     let file = StoreFile::open_on(path, &identity(), &DiskSettings::default(), None, PageChecks::default(), backend);
     DiskStores::start(folder, file.unwrap(), &identity(), MemoryBudget::default()).unwrap()
 }
