@@ -9,6 +9,10 @@
 #[cfg(any(feature = "sim", all(feature = "sim-core", test)))]
 extern crate self as casty;
 
+// Only the command uses these. Cargo would call them unused in each build that leaves it out.
+#[cfg(feature = "cli")]
+use {clap_complete as _, flate2 as _, indicatif as _, rcgen as _, tempfile as _};
+
 #[doc(hidden)]
 pub mod __private;
 pub mod actor;
