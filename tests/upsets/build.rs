@@ -73,7 +73,6 @@ fn main() -> io::Result<()> {
     write("originals.txt", &originals)
 }
 
-#[expect(clippy::print_stdout, reason = "cargo reads these lines")]
 fn read(path: &str) -> io::Result<String> {
     println!("cargo::rerun-if-changed=../../{path}");
     fs::read_to_string(Path::new("../..").join(path))

@@ -83,7 +83,8 @@ async fn node() {
         config = config.program(Program::of::<Clerk>().without::<Till>());
     }
     let mut machine = None;
-    casty_http::run(config, async |app| {
+    // The tests judge the node by its metrics and its log.
+    let _exit_code = casty_http::run(config, async |app| {
         match variant.as_str() {
             "machine" => machine = Some(app.node().replicate("machine", Machine).await?),
             "tills" => {

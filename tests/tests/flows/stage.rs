@@ -32,8 +32,7 @@ impl World {
     async fn call(self: Arc<Self>, attempt: Attempt) -> Result<u32, String> {
         self.attempts.lock().push(attempt);
         tokio::time::sleep((10 + self.more_seconds.load(Ordering::Relaxed)) * SECOND).await;
-        let fails =
-            self.failures.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
+        let fails = self.failures.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
         if fails { Err("the bank is closed".to_owned()) } else { Ok(attempt.failures) }
     }
 }
