@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use parking_lot::Mutex;
+use parking_lot::{FairMutex, Mutex};
 use redb::{BackendError, StorageBackend};
 
 use super::damage::KnownDamage;
@@ -32,8 +32,8 @@ pub(super) struct CheckedFile {
     pub(super) file: PatientFile,
     checks: PageChecks,
     known: Mutex<KnownPages>,
-    /// Held during a write, while the file and `known` may differ.
-    writing: Mutex<()>,
+    /// Held during a write, while the file and `known` may differ. It is fair, so that a long commit lets a check pass.
+    writing: FairMutex<()>,
     /// Whether redb is checking the whole file. Each page that it reads meanwhile gets the hash of its bytes.
     is_checked_by_redb: AtomicBool,
     /// The first read that has failed. redb then fails all calls, without naming the cause.
@@ -58,7 +58,7 @@ impl CheckedFile {
             file,
             checks,
             known: Mutex::default(),
-            writing: Mutex::default(),
+            writing: FairMutex::default(),
             is_checked_by_redb: AtomicBool::new(false),
             failure: OnceLock::new(),
         };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{FairMutex, Mutex, RwLock};
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
@@ -45,8 +45,8 @@ pub(super) struct StoreFile {
     // Dropped before the lock, so that the folder is released after the file is closed.
     database: RwLock<Arc<OpenDatabase>>,
     pub(super) cache_bytes: usize,
-    /// Held while the file or its journal is written.
-    pub(super) writing: Mutex<()>,
+    /// Held while the file or its journal is written. It is fair, because a busy writer would otherwise starve a rewrite.
+    pub(super) writing: FairMutex<()>,
     /// Held during a whole rewrite.
     pub(super) rewriting: Mutex<()>,
     pub(super) full_disk: Arc<FullDisk>,
@@ -166,7 +166,7 @@ impl StoreFile {
             path,
             database: RwLock::new(Arc::new(database)),
             cache_bytes: settings.cache_bytes,
-            writing: Mutex::default(),
+            writing: FairMutex::default(),
             rewriting: Mutex::default(),
             full_disk,
             read_pace,
@@ -231,7 +231,7 @@ impl StoreFile {
             path,
             database: RwLock::new(Arc::new(database)),
             cache_bytes,
-            writing: Mutex::default(),
+            writing: FairMutex::default(),
             rewriting: Mutex::default(),
             full_disk: Arc::default(),
             read_pace: Arc::default(),

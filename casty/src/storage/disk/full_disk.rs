@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, FairMutex, Mutex};
 use redb::StorageBackend;
 
 use super::read_pace::ReadPace;
@@ -92,7 +92,8 @@ pub(super) struct PatientFile {
     pace: Arc<ReadPace>,
     file: Box<dyn StorageBackend>,
     disk: Arc<FullDisk>,
-    unsynced: Mutex<Unsynced>,
+    /// Held during each write and sync. It is fair, because a busy writer would otherwise starve a read.
+    unsynced: FairMutex<Unsynced>,
     /// Whether some of these writes may not be in the file, because the disk was full.
     is_incomplete: AtomicBool,
     /// Only the file of the node waits. An unfinished copy and a replaced file fail, because their removal frees space.
@@ -111,7 +112,7 @@ struct Unsynced {
 impl PatientFile {
     /// Returns a file that is not the [current](Self::set_current) one yet.
     pub(super) fn new(file: Box<dyn StorageBackend>, disk: Arc<FullDisk>, pace: Arc<ReadPace>) -> Self {
-        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: false.into(), is_current: false.into() }
+        Self { pace, file, disk, unsynced: FairMutex::default(), is_incomplete: false.into(), is_current: false.into() }
     }
 
     /// Returns a file that no node uses, and that never waits.

@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{FairMutex, FairMutexGuard, Mutex};
 use redb::StorageError;
 
 use super::rows::{self, Generation, ROWS, RowAddress, RowsTable};
@@ -24,8 +24,8 @@ use crate::storage::{RowBatch, RowReader};
 #[derive(Default)]
 pub(super) struct Moments {
     readers: Mutex<Readers>,
-    /// Held while the file is written.
-    writes: Mutex<()>,
+    /// Held while the file is written. It is fair, because a busy writer would otherwise starve readers and rewrites.
+    writes: FairMutex<()>,
     /// The changed rows that a [rewrite](super::rewrite) has to copy again, while one is under way.
     changed: Mutex<Option<BTreeSet<RowAddress>>>,
     pub(super) separation: Separation,
@@ -53,7 +53,7 @@ struct Reading {
 impl Moments {
     /// Blocks writes to the file while the guard is held. While the file is written, this waits, so no reader can begin during a
     /// write.
-    pub(super) fn lock_writes(&self) -> MutexGuard<'_, ()> {
+    pub(super) fn lock_writes(&self) -> FairMutexGuard<'_, ()> {
         self.writes.lock()
     }
 
