@@ -95,7 +95,11 @@ async fn reads_on_every_node_see_all_answered_writes_while_leaders_are_partition
     let leader = cluster.leader_of(group, 0).await;
     let begun = register.answered();
     cluster.crash(leader);
-    eventually(DEADLINE, "writes are answered again", || register.answered() > begun + 10).await;
+    let resumed = eventually(Duration::MAX, "writes are answered again", || register.answered() > begun + 10);
+    if timeout(DEADLINE, resumed).await.is_err() {
+        let members: Vec<_> = cluster.live().map(|(_, node)| node.members()).collect();
+        panic!("no writes to {group:?} since node {leader} crashed: {members:#?} {:#?}", cluster.statuses());
+    }
     register.done.store(true, Ordering::SeqCst);
     for task in tasks {
         timeout(DEADLINE, task).await.unwrap().unwrap();
