@@ -10,13 +10,13 @@ use crate::storage::SeparationState;
 
 impl Node {
     /// Returns whether another node is a member, and its link is open.
-    #[cfg(feature = "sim-core")]
+    #[cfg(feature = "sim")]
     pub(crate) fn reaches(&self, node: NodeKey) -> bool {
         self.inner.core.links().reaches(node)
     }
 
     /// Returns whether this node keeps leaderships from a node whose link has broken several times.
-    #[cfg(feature = "sim-core")]
+    #[cfg(feature = "sim")]
     pub(crate) fn holds_nodes_back(&self) -> bool {
         !self.inner.reconciler.held_back().is_empty()
     }

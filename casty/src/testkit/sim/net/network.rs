@@ -75,6 +75,7 @@ impl Network {
     }
 
     /// Returns the bytes that were sent from one host to another since the last call.
+    #[cfg(feature = "sim")]
     pub(in crate::testkit::sim) fn take_counts(&self) -> StableMap<(Host, Host), u64> {
         self.lock().traffic.take_counts()
     }

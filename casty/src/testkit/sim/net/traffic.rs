@@ -51,6 +51,7 @@ impl Traffic {
     }
 
     /// Returns the bytes that were sent from one host to another since the last call.
+    #[cfg(feature = "sim")]
     pub(super) fn take_counts(&mut self) -> StableMap<(Host, Host), u64> {
         std::mem::take(&mut self.sent)
     }

@@ -1,6 +1,7 @@
 //! One run of a simulation. Each step advances the time, ends faults, delivers data, runs the nodes, and checks the invariants.
 //! Faults begin between two steps.
 
+#[cfg(feature = "sim")]
 mod bad_network;
 mod conditions;
 mod damage;
@@ -236,6 +237,7 @@ impl Simulation {
         if let Some(check) = self.scenario.while_slow.take() {
             self.run_slow_links(sim, &check)?;
         }
+        #[cfg(feature = "sim")]
         if self.scenario.has_bad_network {
             self.run_bad_network(sim)?;
         }
