@@ -36,6 +36,7 @@ pub fn peer_tls() -> Result<Option<ClientConfig>, BoxError> {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(folder.join("ca.pem"))?)?;
 
+    #[allow(deprecated, reason = "rustls deprecates ring, which casty uses for all TLS")]
     let builder = ClientConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()));
     Ok(Some(builder.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth()))
 }
