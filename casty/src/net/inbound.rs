@@ -48,6 +48,12 @@ pub trait Inbound: Send + Sync + 'static {
         None
     }
 
+    /// Returns whether a node belongs to the cluster, even if it is down.
+    #[doc(hidden)]
+    fn belongs_to_cluster(&self, _node: NodeKey) -> bool {
+        false
+    }
+
     /// Answers the question of a node that has no link yet, because it has not chosen its incarnation.
     #[doc(hidden)]
     fn answer_starting_node(&self, _node: NodeId, _question: Bytes) -> BoxFuture<'static, Option<Vec<u8>>> {

@@ -93,6 +93,12 @@ impl Inbound for Dispatch {
         self.inner()?.core.topology()?.last_incarnation(node)
     }
 
+    fn belongs_to_cluster(&self, node: NodeKey) -> bool {
+        self.inner()
+            .and_then(|inner| inner.core.topology())
+            .is_some_and(|topology| topology.nodes().contains_key(&node))
+    }
+
     fn answer_starting_node(&self, node: NodeId, question: Bytes) -> BoxFuture<'static, Option<Vec<u8>>> {
         let self_repair = self.inner().map(|inner| inner.self_repair.clone());
         async move { self_repair?.answer(&node, &question).await }.boxed()

@@ -13,9 +13,6 @@ const FAN_OUT: usize = 3;
 /// How many times a node sends the same piece of news.
 const TRANSMISSIONS: u8 = 10;
 
-/// The number of seeds, and of members that are down, that are asked for the other nodes at a time.
-pub(super) const ANNOUNCE_TO: usize = 2;
-
 pub(super) fn config(timings: &Timings) -> Config {
     let every = |frequency, members| Some(PeriodicParams { frequency, num_members: at_least_one(members) });
     Config {
@@ -28,7 +25,8 @@ pub(super) fn config(timings: &Timings) -> Config {
         max_packet_size: at_least_one(GOSSIP_BYTES_MAX),
         notify_down_members: true,
         periodic_announce: every(timings.announce_every, 1),
-        periodic_announce_to_down_members: every(timings.announce_every, ANNOUNCE_TO),
+        // The membership task does this, because it has to dial them first, and foca would stop when this node is alone.
+        periodic_announce_to_down_members: None,
         periodic_gossip: every(timings.gossip_every, FAN_OUT),
     }
 }

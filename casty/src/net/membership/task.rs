@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use foca::{AccumulatingRuntime, Error, Foca, NoCustomBroadcast, OwnedNotification, Timer};
+use foca::{AccumulatingRuntime, Error, Foca, NoCustomBroadcast, OwnedNotification, State, Timer};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::codec::{GossipCodec, Observed};
-use super::config::{ANNOUNCE_TO, config};
+use super::config::config;
 use super::timers::Timers;
 use super::view::{gone, joined, moved, sorted};
 use crate::base::{label, line};
@@ -23,6 +23,9 @@ use crate::net::{Lane, PeerEvent};
 /// The number of packets that are handled before the timers get their turn. After a pause of the node, the answers to
 /// its probes are already in the queue. They must be read before a timer declares them missing.
 const PACKETS_A_TURN: usize = 256;
+
+/// The number of seeds, and of members that are down, that are asked for the other nodes at a time.
+const ANNOUNCE_TO: usize = 2;
 
 /// The inputs of the membership task.
 pub(crate) enum Input {
@@ -108,6 +111,7 @@ impl Membership {
         if now >= self.announce_at {
             self.announce_at = now + self.mesh.timings.announce_every;
             self.announce_to_seeds();
+            self.announce_to_down_members();
         }
     }
 
@@ -124,6 +128,26 @@ impl Membership {
         for seed in seeds.into_iter().sample(&mut self.rng, ANNOUNCE_TO) {
             let result = self.foca.announce(seed, &mut self.requests);
             self.carry_out(result);
+        }
+    }
+
+    /// Asks two members that are down for the other nodes. Without this, the parts of a cluster would stay apart after a
+    /// partition until a seed returns.
+    fn announce_to_down_members(&mut self) {
+        let down = self.foca.iter_membership_state().filter(|member| member.state() == State::Down);
+        // The address of a node that has left the cluster may belong to another program by now.
+        let may_return =
+            |member: &&Member| self.mesh.links.is_open(member.key) || self.mesh.inbound.belongs_to_cluster(member.key);
+        let chosen = down.map(foca::Member::id).filter(may_return).cloned().sample(&mut self.rng, ANNOUNCE_TO);
+
+        for member in chosen {
+            if self.mesh.links.is_open(member.key) {
+                let result = self.foca.announce(member, &mut self.requests);
+                self.carry_out(result);
+            } else {
+                // The announcement follows when the link is up.
+                self.mesh.with_peers(|peers| peers.introduce(member, Instant::now()));
+            }
         }
     }
 

@@ -4,6 +4,7 @@ mod events;
 pub(crate) mod joining;
 mod leaving;
 mod replacing;
+mod reunions;
 mod roles;
 mod rolling;
 mod votes;
