@@ -114,7 +114,7 @@ pub struct Timings {
     /// How often a node asks other nodes which members they know. It asks two seeds, one member, and two members that
     /// are down. This joins the halves of a cluster after a partition. Default: 5 s.
     pub announce_every: Duration,
-    /// A node that is down is forgotten after this time. Default: one hour.
+    /// A node that is down is forgotten after this time, unless it still belongs to the cluster. Default: one hour.
     pub forget_after: Duration,
 }
 

@@ -17,6 +17,7 @@ use super::timers::Timers;
 use super::view::{gone, joined, moved, sorted};
 use crate::base::{label, line};
 use crate::net::mesh::Mesh;
+use crate::net::transport::look_for;
 use crate::net::wire::{Kind, Member};
 use crate::net::{Lane, PeerEvent};
 
@@ -103,6 +104,11 @@ impl Membership {
                 continue;
             }
             if let Timer::RemoveDown(member) = &timer {
+                if self.mesh.inbound.belongs_to_cluster(member.key) {
+                    // Only gossip knows its address, and a partition may last longer.
+                    self.timers.set(now, self.mesh.timings.forget_after, timer);
+                    continue;
+                }
                 self.observed.lock().known.remove(&member.id);
             }
             let result = self.foca.handle_timer(timer, &mut self.requests);
@@ -146,7 +152,7 @@ impl Membership {
                 self.carry_out(result);
             } else {
                 // The announcement follows when the link is up.
-                self.mesh.with_peers(|peers| peers.introduce(member, Instant::now()));
+                self.mesh.spawn(look_for(self.mesh.clone(), member));
             }
         }
     }

@@ -54,6 +54,18 @@ pub(crate) async fn keep(mesh: Arc<Mesh>, key: NodeKey) {
     }
 }
 
+/// Opens a link with a member that is down, if the same incarnation answers at its address.
+///
+/// Any other process there is left alone. It may be about to found another cluster, and the nodes of that one would replace ours if
+/// they have the same ids.
+pub(crate) async fn look_for(mesh: Arc<Mesh>, member: Member) {
+    // With the id of this cluster, a node of another one would report a clash.
+    let connector = Connector { cluster_id: None, ..mesh.connector() };
+    if connector.connect(&member.addr, Purpose::Check).await.is_ok_and(|found| found.member.key == member.key) {
+        mesh.with_peers(|peers| peers.introduce(member, Instant::now()));
+    }
+}
+
 /// Connects to other nodes and runs the handshake.
 pub(in crate::net) struct Connector<'a> {
     pub(in crate::net) me: &'a Member,

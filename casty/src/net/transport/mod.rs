@@ -28,7 +28,7 @@ mod writer;
 
 pub(super) use assembler::FrameAssembler;
 pub(super) use failure_log::FailureLog;
-pub(super) use keep::{Connector, keep};
+pub(super) use keep::{Connector, keep, look_for};
 pub(super) use links::Links;
 pub(super) use listen::listen;
 pub use outbox::Lane;
