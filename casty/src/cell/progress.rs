@@ -30,7 +30,8 @@ pub struct Progress {
     stopping: Notify,
     waiting: Mutex<Vec<Waker>>,
     /// The numbers of deliveries, counted from 1.
-    cancelled: Mutex<BTreeSet<u64>>,
+    #[expect(clippy::box_collection, reason = "most cells never have any")]
+    cancelled: Mutex<Option<Box<BTreeSet<u64>>>>,
     has_cancelled: AtomicBool,
     /// The sequence in the id of the hook or timer that runs, or [`NO_HOOK`].
     hook: AtomicU64,
@@ -99,7 +100,7 @@ impl Progress {
     /// Notes that the handler of the delivery with this number need not run. Without this, a node with too much work would only do what
     /// nobody waits for any more.
     pub(crate) fn cancel(&self, delivery: u64) {
-        self.cancelled.lock().insert(delivery);
+        self.cancelled.lock().get_or_insert_default().insert(delivery);
         self.has_cancelled.store(true, Ordering::Release);
     }
 
@@ -109,6 +110,7 @@ impl Progress {
             return false;
         }
         let mut cancelled = self.cancelled.lock();
+        let Some(cancelled) = cancelled.as_deref_mut() else { return false };
         *cancelled = cancelled.split_off(&delivery);
         let is_cancelled = cancelled.remove(&delivery);
         self.has_cancelled.store(!cancelled.is_empty(), Ordering::Release);

@@ -25,14 +25,15 @@ pub(super) struct Sends {
     numbered: u64,
     released: u64,
     /// Sends that are ready to leave, but wait for earlier ones.
-    waiting: BTreeMap<u64, HeldSends>,
+    #[expect(clippy::box_collection, reason = "most cells never have any")]
+    waiting: Option<Box<BTreeMap<u64, HeldSends>>>,
 }
 
 impl Sends {
     /// Creates the collection for a cell of an entity.
     pub(super) fn of(entity_type: u32, entity: &EntityId) -> Self {
         let entity = stable_hash_parts(&[&entity_type.to_le_bytes(), entity.as_str().as_bytes()]);
-        Self { entity, numbered: 0, released: 0, waiting: BTreeMap::new() }
+        Self { entity, numbered: 0, released: 0, waiting: None }
     }
 
     /// Numbers the sends of a handler. Returns `None` if there are none.
@@ -46,9 +47,14 @@ impl Sends {
 
     /// Marks the sends of a handler as ready. Returns all sends that may leave now, in order.
     pub(super) fn release(&mut self, held_sends: HeldSends) -> Vec<HeldSends> {
-        self.waiting.insert(held_sends.number, held_sends);
-        let mut leaving = Vec::new();
-        while let Some(next) = self.waiting.remove(&(self.released + 1)) {
+        if held_sends.number != self.released + 1 {
+            self.waiting.get_or_insert_default().insert(held_sends.number, held_sends);
+            return Vec::new();
+        }
+
+        self.released += 1;
+        let mut leaving = vec![held_sends];
+        while let Some(next) = self.waiting.as_mut().and_then(|waiting| waiting.remove(&(self.released + 1))) {
             self.released += 1;
             leaving.push(next);
         }
@@ -62,7 +68,7 @@ impl Sends {
 
     /// Takes the sends that are ready, although they wait for earlier ones that will never be ready.
     pub(super) fn take_ready(&mut self) -> impl Iterator<Item = HeldSends> + use<> {
-        std::mem::take(&mut self.waiting).into_values()
+        self.waiting.take().map_or_else(BTreeMap::new, |waiting| *waiting).into_values()
     }
 }
 
