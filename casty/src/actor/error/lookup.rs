@@ -30,15 +30,6 @@ pub enum LookupError {
         /// The name of the system.
         system: String,
     },
-    /// The name is that of a singleton.
-    #[error(
-        "cannot look up `{name}`: it is a singleton, and not a named actor; get it with `node.singleton(..)` or `ctx.singleton(..)`",
-        name = label(.name)
-    )]
-    Singleton {
-        /// The name.
-        name: String,
-    },
     /// The actor with the name has another type.
     #[error(
         "cannot look up the actor `{name}` as a `{expected}`: it is a `{found}`; look it up with that type",
@@ -51,6 +42,15 @@ pub enum LookupError {
         expected: &'static str,
         /// The type of the actor.
         found: String,
+    },
+    /// The name is that of a singleton.
+    #[error(
+        "cannot look up `{name}`: it is a singleton, and not a named actor; get it with `node.singleton(..)` or `ctx.singleton(..)`",
+        name = label(.name)
+    )]
+    Singleton {
+        /// The name.
+        name: String,
     },
 }
 
