@@ -206,7 +206,8 @@ mod tests {
     fn the_keys_of_other_crates_are_passed() {
         let fixture = include_str!("../../../tests/fixtures/8e07ee94/keys.txt");
         let (text, list) = fixture.trim_end().split_once('\n').unwrap();
-        let bytes: Vec<u8> = list.trim_matches(['[', ']']).split(", ").map(|byte| byte.parse().unwrap()).collect();
+        let bytes: Vec<u8> =
+            list.trim_matches(['[', ']']).split(", ").map(|byte| byte.parse::<u8>().unwrap()).collect();
         assert!(KeyType::parse(&format!("{SORTED}{text}")).unwrap().has(&bytes));
     }
 
