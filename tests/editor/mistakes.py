@@ -84,7 +84,7 @@ MISTAKES = {
     "short_unknown_type_in_message": Mistake("amount: u64", "amount: Uuid", "cannot find type"),
     "short_unknown_type_in_state": state("", "id: Uuid", "cannot find type"),
     "short_unknown_argument_type": Mistake("text: String", "text: Uuid", "cannot find type"),
-    "unknown_message": Mistake("// in Account", "#[handler] fn lend(&self, _: Lend) {}", "cannot find type", errors=2),
+    "unknown_message": Mistake("// in Account", "#[handler] fn lend(&self, _: Lend) {}", "cannot find type"),
     "message_without_attribute": Mistake("// in Account", "#[handler] fn lend(&self, _: Loan) {}", "put `#[message]`"),
     "wrong_reply": Mistake("{ self.cents }", '{ "none" }', "mismatched types"),
     "forgotten_actor": Mistake("#[actor(local)]", "", "put `#[actor]`"),
