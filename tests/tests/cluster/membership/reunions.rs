@@ -53,7 +53,8 @@ async fn nobody_looks_for_a_node_that_has_left() {
 async fn a_new_process_with_the_address_and_the_id_of_a_failed_node_is_left_alone() {
     let mut cluster = Cluster::start(3).await;
     cluster.replicated(3).await;
-    let (address, id) = (cluster.node(2).address(), cluster.node(2).id());
+    let address = cluster.node(2).address();
+    let id = cluster.node(2).id();
     cluster.crash(2);
     sleep(DEADLINE).await;
 
