@@ -30,7 +30,7 @@ const CALM: Duration = Duration::from_secs(3);
 /// How long a report of too much work counts.
 const REPORTED_FOR: Duration = Duration::from_secs(1);
 
-/// While the window is narrow, a request that has waited is sent only if it has this many times as long as requests usually take.
+/// While requests compete for a narrow window, one is sent only if it has this many times as long as requests usually take.
 /// Otherwise, it would cost the leader time, and its caller would not see the answer.
 const SPARE: u32 = 3;
 
@@ -202,7 +202,9 @@ impl Window {
             }
             if self.is_narrow() && next.request.open.is_none() {
                 let timeout = next.request.timeout;
-                let needed = (SPARE * self.latency).min(timeout - timeout / FRESH_SHARE);
+                // If all waiting requests fit, this one takes the place of no other.
+                let spare = if self.in_flight + self.wakers.len() <= self.limit { 1 } else { SPARE };
+                let needed = (spare * self.latency).min(timeout - timeout / FRESH_SHARE);
                 if next.request.deadline < now + needed {
                     refused.extend(self.wakers.remove(&next.ticket).map(|it| (next.request, it.waker)));
                     self.unblock(&key);

@@ -206,9 +206,13 @@ fn only_reports_of_too_much_work_narrow_the_window_and_it_grows_again() {
 
 #[test]
 fn a_narrow_window_refuses_requests_that_would_be_too_late() {
-    for (latency, late, in_time) in [(100, 250, 350), (600, 850, 950)] {
+    // In the last case, both requests fit into the window, and need no time to spare.
+    for (in_flight, latency, late, in_time) in [(3, 100, 250, 350), (3, 600, 850, 950), (2, 100, 50, 150)] {
         let (mut window, now) = (Window::new(8), Instant::now());
         window.too_much_work(now);
+        for entity in 0..in_flight {
+            assert!(window.enter(&request(&entity.to_string())));
+        }
         for _ in 0..100 {
             window.ended(Duration::from_millis(latency), false);
         }
