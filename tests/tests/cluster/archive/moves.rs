@@ -5,7 +5,7 @@ use std::sync::Arc;
 use casty::archive::{Condition, MemoryStore};
 use casty::cluster::{Durability, NodeConfig};
 use casty_tests::cluster::eventually;
-use tokio::time::Instant;
+use tokio::time::{Instant, interval};
 
 use super::*;
 
@@ -26,8 +26,12 @@ fn with_archive(config: NodeConfig, archive: &Archive, replicas: usize) -> NodeC
 
 impl Moving {
     async fn start(replicas: usize) -> Self {
+        Self::with_log_bytes(replicas, 1 << 30).await
+    }
+
+    async fn with_log_bytes(replicas: usize, log_bytes: u64) -> Self {
         let store = Arc::<MemoryStore>::default();
-        let archive = store.archive(1 << 30).every(Duration::from_secs(3_600));
+        let archive = store.archive(log_bytes).every(Duration::from_secs(3_600));
         let cluster =
             Cluster::start_paused(replicas, |config| with_archive(config, &archive, replicas).groups(9)).await;
         cluster.entities::<Purse>("purse").await;
@@ -129,4 +133,33 @@ async fn a_store_that_is_down_delays_neither_new_nodes_nor_the_rescue_from_stopp
     join_all(stopping.iter().map(Node::shutdown)).await;
     assert_eq!(balances(moving.cluster.node(3)).await, [1; PURSES]);
     assert!(began.elapsed() < MOVE_WAIT / 4, "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_replica_that_lacks_the_purged_entries_does_not_prolong_the_gap() {
+    let mut moving = Moving::with_log_bytes(1, 1 << 10).await;
+    moving.store.set(Condition::Fails);
+    moving.join().await;
+    let Moving { cluster, store, archive, .. } = &moving;
+    let purses = purses(cluster.node(1)).await;
+    let moved_id = || cluster.ids_led_by(1, &purses, "purse").next();
+    eventually(DEADLINE, "the new node leads a group", || moved_id().is_some()).await;
+    let id = moved_id().unwrap();
+    let moved = purses.group_of(&id);
+    let purse = purses.entity(id);
+
+    // The former replica never gets these entries, and the new one has no room for them.
+    let mut writes = interval(Duration::from_millis(1));
+    while cluster.status(1, moved).snapshot_index <= cluster.status(0, moved).last_index {
+        writes.tick().await;
+        purse.note(format!("{:?}", cluster.status(1, moved).applied)).await.unwrap();
+    }
+    let is_purged = || cluster.status(1, moved).purged > cluster.status(0, moved).last_index;
+    eventually(DEADLINE, "the new replica has purged its log", is_purged).await;
+
+    store.set(Condition::Works);
+    let began = Instant::now();
+    point(cluster.node(0)).await;
+    assert!(began.elapsed() < MOVE_WAIT / 4, "{:?}", began.elapsed());
+    assert_eq!(verify(archive).await.unwrap().timeline.ranges.len(), 2);
 }

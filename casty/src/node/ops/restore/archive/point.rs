@@ -1,6 +1,7 @@
 //! Copies the entries between two cuts from the replicas to the store.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
@@ -18,6 +19,9 @@ use crate::storage::archive::ArchiveError;
 use crate::storage::archive::content::{Cut, Item, Positions};
 use crate::storage::archive::name::{Head, Kind};
 use crate::storage::{LogEntry, LogPosition, Payload};
+
+/// How long a former replica that is behind may take to catch up. It gets only what was on its way when it lost the group.
+const FORMER_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// A point that is in the store.
 pub(super) struct Written {
@@ -98,8 +102,8 @@ impl Moment {
     ) -> Result<Vec<LogEntry>, Fault> {
         let heartbeat = writer.node.core.host().settings().heartbeat;
         // If only a replica that is behind or restarts may still have the first entries, it gets this time.
-        let deadline = Instant::now() + PART_WAIT_MAX;
-        while Instant::now() < deadline {
+        let began = Instant::now();
+        while began.elapsed() < PART_WAIT_MAX {
             let (nodes, mut is_awaited) = self.replicas(writer, group);
             for node in nodes {
                 match self.round.ask(node, Step::Entries { group, after, through }, PART_WAIT_MAX).await? {
@@ -107,7 +111,9 @@ impl Moment {
                         return Ok(entries);
                     }
                     Answer::Lacks(Lack::Differs) => return Err(Fault::Gap(GapCause::Lost(group))),
-                    Answer::Lacks(Lack::Behind) => is_awaited = true,
+                    Answer::Lacks(Lack::Behind) => {
+                        is_awaited |= began.elapsed() < FORMER_WAIT_MAX || !is_former_replica(writer, group, node);
+                    }
                     Answer::Lacks(Lack::Purged) => {}
                     _ => return Err(self.round.unexpected(node).into()),
                 }
@@ -144,6 +150,12 @@ impl Moment {
         }
         (nodes, has_unreachable)
     }
+}
+
+/// Returns whether a node has lost a group, and only has to delete its replica.
+fn is_former_replica(writer: &Writer, group: GroupId, node: NodeKey) -> bool {
+    let Some(topology) = writer.node.core.topology() else { return false };
+    topology.placements().get(&group).is_some_and(|placement| placement.leaving.contains(&node))
 }
 
 /// Returns the group that an entry of a data group creates.
