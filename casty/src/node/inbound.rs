@@ -153,7 +153,7 @@ impl Inbound for Dispatch {
                     node = %label(&me.id),
                     "a newer incarnation of this node has joined the cluster; this one stops its part in it"
                 );
-                inner.end(NotReady::Superseded);
+                inner.end_superseded();
             }
         }
     }

@@ -43,6 +43,7 @@ use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::raft::Leadership;
 use crate::remote::Hub;
+use crate::storage::DataFolder;
 
 /// How often a node looks for the other founders before the cluster is founded.
 const FOUNDING_PERIOD: Duration = Duration::from_millis(100);
@@ -53,6 +54,7 @@ const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 /// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
 pub(crate) struct Inner {
     pub(super) core: Arc<Core>,
+    pub(super) folder: Option<DataFolder>,
 
     // The lower layers.
     pub(super) hub: Arc<Hub>,
@@ -197,6 +199,26 @@ impl Inner {
         }
     }
 
+    /// Stops a node that another process has replaced, and leaves a note for its [next start](super::opening::replace_superseded).
+    ///
+    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
+    pub(super) fn end_superseded(self: &Arc<Self>) {
+        if let Some(folder) = self.folder_with_state()
+            && let Err(error) = folder.note_superseded(self.admission.record.incarnation())
+        {
+            tracing::error!(
+                target: "casty::node::inner",
+                error = %line(&error),
+                "cannot note that this node was replaced; the next start will find out from the cluster"
+            );
+        }
+        self.end(NotReady::Superseded);
+    }
+
+    fn folder_with_state(&self) -> Option<&DataFolder> {
+        self.folder.as_ref().filter(|_| self.admission.record.may_have_state())
+    }
+
     /// Moves the groups that this node leads to other nodes, and takes no others.
     pub(super) async fn give_up_leaderships(&self) {
         self.core.readiness().begin_to_hand_over();
@@ -206,10 +228,13 @@ impl Inner {
 
     /// Records that the incarnation has ended, if the cluster no longer counts on it. The next start then begins a new one.
     pub(super) async fn record_end(&self) {
-        let over = [NotReady::Removed, NotReady::Superseded, NotReady::Abandoned];
-        if self.core.readiness().why_ended().is_some_and(|why| over.contains(&why))
-            && let Err(error) = self.admission.record.end().await
-        {
+        let is_over = match self.core.readiness().why_ended() {
+            Some(NotReady::Removed | NotReady::Abandoned) => true,
+            // Only gossip has replaced the node, so its groups may still need what it has stored.
+            Some(NotReady::Superseded) => self.folder_with_state().is_none(),
+            _ => false,
+        };
+        if is_over && let Err(error) = self.admission.record.end().await {
             tracing::error!(
                 target: "casty::node::inner",
                 error = %line(&error),

@@ -1,5 +1,5 @@
 //! Opens the store of a starting node. If it is damaged, the node first asks its cluster whether it may
-//! [repair itself](super::ops::repairs::self_repair).
+//! [repair itself](super::ops::repairs::self_repair). If another process has replaced the node, it sets the store aside.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use super::control::decode_control;
 use super::ops::repairs::self_repair::{RepairAnswer, RepairMessage, RepairRequest};
 use super::ops::report::RepairObstacle;
 use super::ops::restore::offline::archive::Scratch;
+use super::record::NodeRecord;
 use super::{NodeConfig, StartError};
 use crate::base::{line, spawn_blocking_boxed};
 use crate::net::Listening;
@@ -41,6 +42,10 @@ struct FolderAccess {
 }
 
 impl FolderAccess {
+    fn of(config: &NodeConfig) -> Option<Self> {
+        Some(Self { folder: folder_of(config)?, is_simulated: config.data_dir.is_none() })
+    }
+
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce(&DataFolder) -> Result<T, StoreError> + Send + 'static,
@@ -72,8 +77,7 @@ pub(super) fn folder_of(config: &NodeConfig) -> Option<DataFolder> {
 
 /// Opens the store, unless it needs a repair.
 pub(super) async fn find_store(config: &NodeConfig) -> Result<FoundStore, StartError> {
-    let Some(folder) = folder_of(config) else { return Ok(FoundStore::Open(config.stores.clone())) };
-    let folder = FolderAccess { folder, is_simulated: config.data_dir.is_none() };
+    let Some(folder) = FolderAccess::of(config) else { return Ok(FoundStore::Open(config.stores.clone())) };
     if let Some(path) = config.data_dir.clone() {
         folder.run(move |_| Scratch::check_restored(&path)).await?;
     }
@@ -91,6 +95,41 @@ pub(super) async fn find_store(config: &NodeConfig) -> Result<FoundStore, StartE
         Some(why) => Ok(FoundStore::Damaged(DamagedStore { folder, why })),
         None => folder.open().await.map(FoundStore::Open),
     }
+}
+
+/// Returns an empty store if the last run was superseded, and the seeds still know a later incarnation: the `last` one.
+///
+/// Gossip alone supersedes a node, so its store may have the last copy of some writes. The files are therefore only set aside.
+pub(super) async fn replace_superseded(
+    config: &NodeConfig,
+    stores: Arc<dyn Stores>,
+    last: Option<u64>,
+) -> Result<Arc<dyn Stores>, StartError> {
+    let Some(folder) = FolderAccess::of(config) else { return Ok(stores) };
+    let noted = folder.run(|folder| Ok(folder.take_superseded())).await?.map_err(StartError::Record)?;
+    let Some(incarnation) = noted.filter(|noted| Some(*noted) < last) else { return Ok(stores) };
+
+    // An earlier release ignores the note, and may have begun another incarnation since.
+    if NodeRecord::stored_member(&*stores).map_err(StartError::Record)? != Some(incarnation) {
+        return Ok(stores);
+    }
+    if !folder.run(|folder| Ok(folder.has_room_for_copy())).await? {
+        tracing::error!(
+            target: "casty::node::opening",
+            "another process has replaced this node, and its disk has no room for a second copy of the data; free some space, or \
+             move the files out of the data directory, and start the node again"
+        );
+        return Ok(stores);
+    }
+
+    stores.close().await;
+    folder.run(move |folder| folder.set_aside(folder.key_of(incarnation))).await?;
+    tracing::warn!(
+        target: "casty::node::opening",
+        "another process has replaced this node, which sets its files aside and joins as a new one; delete \
+         `casty.redb.given-up-repair-*` in its data directory once the cluster has all its data"
+    );
+    folder.open().await
 }
 
 impl DamagedStore {

@@ -125,6 +125,12 @@ impl NodeRecord {
         })
     }
 
+    /// Returns the incarnation in a store, if it belongs to a cluster.
+    pub(crate) fn stored_member(stores: &dyn Stores) -> io::Result<Option<u64>> {
+        let Some(record) = stores.record()? else { return Ok(None) };
+        Ok(Self::parse(&record)?.map(|(incarnation, _)| incarnation))
+    }
+
     /// Encodes the record of an incarnation that is a member of a cluster that exists.
     pub(crate) fn of_member(incarnation: u64, charter: Charter) -> io::Result<Bytes> {
         let part = Part::Member(Membership { charter, founding: false });
@@ -149,6 +155,11 @@ impl NodeRecord {
     /// Returns whether this process continues with the groups of an earlier one.
     pub(crate) fn continues(&self) -> bool {
         self.continues
+    }
+
+    /// Returns whether the store may have votes or entries of a cluster.
+    pub(crate) fn may_have_state(&self) -> bool {
+        self.membership().is_some() && is_touched(&*self.stores).unwrap_or(true)
     }
 
     /// Returns whether the node has lost the state that it had of a cluster, and so may not found one.

@@ -24,7 +24,7 @@ use super::core::Core;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
-use super::opening::{FoundStore, find_store, folder_of};
+use super::opening::{FoundStore, find_store, folder_of, replace_superseded};
 use super::ops::handle::Parts;
 use super::ops::meters::Meters;
 use super::ops::mirror::Mirroring;
@@ -115,7 +115,7 @@ impl Node {
             let mut listening = Listening::begin(settings, config.net.clone()).await?;
             let last = listening.last_incarnation().await?;
             let stores = match found {
-                FoundStore::Open(stores) => stores,
+                FoundStore::Open(stores) => replace_superseded(&config, stores, last).await?,
                 FoundStore::Damaged(damaged) => damaged.repair(&config, &mut listening).await?,
             };
             let next = next_incarnation(config.incarnation.unwrap_or_else(incarnation), last, seed);
@@ -158,7 +158,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
         tracing::warn!(
             target: "casty::node::start",
             node = %label(inner.core.id()),
-            "this node has set its data aside, because it was damaged or not synced; the node waits until a \
+            "this node has set its data aside, because it was damaged, superseded or not synced; the node waits until a \
              cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
              cluster again from what is left"
         );
@@ -281,7 +281,7 @@ fn assemble(
         proposals.clone(),
         ready.clone(),
         monitoring.clone(),
-        folder,
+        folder.clone(),
         config.repairs_itself,
     );
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
@@ -291,6 +291,7 @@ fn assemble(
         HandOver::new(core.clone(), admission.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     Arc::new(Inner {
         core,
+        folder,
         hub,
         entity_types,
         admission,

@@ -25,6 +25,9 @@ pub(super) const OUTDATED: &str = "outdated";
 /// Why a directory with that note is not opened.
 const IS_OUTDATED: &str = "it is an old copy, which lacks votes and writes that the cluster counts on";
 
+/// The name of a note with the number of an incarnation that another process has replaced.
+const SUPERSEDED: &str = "superseded";
+
 /// The member of a cluster whose data a directory has. It is stored beside the file, which may be too damaged to tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FolderMember {
@@ -111,6 +114,18 @@ impl DataFolder {
         note_outdated(self.disk.notes())
     }
 
+    /// Tells the next start that another process has replaced this incarnation.
+    pub(crate) fn note_superseded(&self, incarnation: u64) -> io::Result<()> {
+        self.disk.notes().write(SUPERSEDED, &incarnation.to_string())
+    }
+
+    /// Removes that note, and returns its incarnation. The store must be open, so that no other process uses the directory.
+    pub(crate) fn take_superseded(&self) -> io::Result<Option<u64>> {
+        let Some(text) = self.note(SUPERSEDED) else { return Ok(None) };
+        self.disk.notes().remove(SUPERSEDED)?;
+        Ok(text.parse().ok())
+    }
+
     pub(crate) fn member(&self) -> Option<FolderMember> {
         let text = self.note(MEMBER)?;
         let (cluster_id, rest) = text.split_once(' ')?;
@@ -119,7 +134,7 @@ impl DataFolder {
         let incarnation = incarnation.parse().ok()?;
 
         // The key covers the name. A node must never set the files of another one aside.
-        let is_own = key == NodeKey::new(&self.identity.node, incarnation).to_string();
+        let is_own = key == self.key_of(incarnation).to_string();
         is_own.then_some(FolderMember { cluster_id, incarnation })
     }
 
@@ -128,8 +143,13 @@ impl DataFolder {
             return Ok(());
         }
         let FolderMember { cluster_id, incarnation } = member;
-        let key = NodeKey::new(&self.identity.node, incarnation);
+        let key = self.key_of(incarnation);
         self.disk.notes().write(MEMBER, &format!("{cluster_id:016x} {incarnation} {key}"))
+    }
+
+    /// Returns the key of an incarnation of the node.
+    pub(crate) fn key_of(&self, incarnation: u64) -> NodeKey {
+        NodeKey::new(&self.identity.node, incarnation)
     }
 
     /// Returns whether the disk has space for a second store of this size.

@@ -109,6 +109,7 @@ impl FolderDisk for SimulatedFolder {
         let mut keys = self.disk.set_aside_keys();
         keys.push(replaced.to_string());
         self.notes().write(SET_ASIDE, &keys.join("\n")).map_err(Self::io_error)?;
+        *self.stores.lock() = None;
         self.disk.remove_files();
         Ok(())
     }

@@ -23,5 +23,6 @@ mod remains;
 pub(crate) mod restarts;
 mod reverts;
 mod self_repair;
+mod superseded;
 mod terms;
 mod unsynced;

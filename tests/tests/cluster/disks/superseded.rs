@@ -1,0 +1,108 @@
+//! A node that another process with its id has replaced. Gossip decides that, so the node may still have the last copy of a write.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use casty::admin::recover;
+use casty::cluster::NotReady;
+use casty_tests::bank::*;
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
+use tokio::time::timeout;
+
+use super::recovery::alone;
+use crate::support::accounts;
+
+const REPLACED: usize = 2;
+
+/// Starts three nodes that all have a deposit of 100.
+async fn with_deposit(folders: &Folders) -> Cluster {
+    let cluster = Cluster::start_in(folders).await;
+    assert_eq!(accounts(cluster.node(0)).await.ask("ana", Deposit { amount: 100 }).await, Ok(100));
+    cluster.replicated(3).await;
+    cluster.quiet().await;
+    cluster
+}
+
+/// Starts the node with its own folder, and stops it when it has learned that it was replaced.
+async fn start_until_superseded(cluster: &mut Cluster, folders: &Folders) {
+    cluster.begin_restart(folders, [REPLACED]).await;
+    assert_eq!(timeout(DEADLINE, cluster.node(REPLACED).ended()).await, Ok(NotReady::Superseded));
+    cluster.take(REPLACED).shutdown().await;
+}
+
+fn set_aside(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.to_string_lossy().contains("given-up")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_superseded_node_joins_as_a_new_one_and_keeps_files_that_can_be_recovered() {
+    let folders = Folders::new(3);
+    let mut cluster = with_deposit(&folders).await;
+    cluster.take(REPLACED).shutdown().await;
+    let empty = Folders::new(3);
+    cluster.start_again(&empty, [REPLACED]).await;
+    let other = cluster.node(REPLACED).me();
+    cluster.take(REPLACED).shutdown().await;
+
+    start_until_superseded(&mut cluster, &folders).await;
+    cluster.start_again(&folders, [REPLACED]).await;
+    assert!(cluster.node(REPLACED).me().incarnation > other.incarnation);
+    assert_eq!(accounts(cluster.node(REPLACED)).await.ask("ana", Deposit { amount: 5 }).await, Ok(105));
+
+    // A restart sets nothing else aside.
+    let joined = cluster.node(REPLACED).me();
+    cluster.take(REPLACED).shutdown().await;
+    cluster.start_again(&folders, [REPLACED]).await;
+    assert_eq!(cluster.node(REPLACED).me().key, joined.key);
+    cluster.stop().await;
+    let files = set_aside(folders.path(REPLACED));
+    assert_eq!(files.len(), 1, "{files:?}");
+
+    let into = Folders::new(1);
+    let recovery = recover(files, into.path(0)).await.unwrap();
+    let recovered = alone(recovery.node.as_str(), into.path(0)).await;
+    assert_eq!(accounts(recovered.node(0)).await.ask("ana", GetBalance).await, Ok(100));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_superseded_node_continues_with_its_data_if_the_cluster_has_never_admitted_the_other_process() {
+    let folders = Folders::new(3);
+    let mut cluster = with_deposit(&folders).await;
+    let before = cluster.node(REPLACED).me();
+    cluster.take(REPLACED).shutdown().await;
+    cluster.take(1).shutdown().await;
+
+    // Node 0 has no majority, so only its gossip knows the other process.
+    let empty = Folders::new(3);
+    cluster.begin_restart(&empty, [REPLACED]).await;
+    let other = cluster.node(REPLACED).me();
+    let is_known = || cluster.node(0).members().iter().any(|member| member.key == other.key);
+    eventually(DEADLINE, "node 0 knows the other process", is_known).await;
+    cluster.crash(REPLACED);
+    start_until_superseded(&mut cluster, &folders).await;
+    let note = fs::read_to_string(folders.path(REPLACED).join("superseded")).unwrap();
+    assert_eq!(note, before.incarnation.to_string());
+
+    // Node 1 stays away, so the deposit needs the replica of the superseded node.
+    cluster.stop().await;
+    cluster.start_again(&folders, [0, REPLACED]).await;
+    assert_eq!(cluster.node(REPLACED).me().key, before.key);
+    assert_eq!(accounts(cluster.node(REPLACED)).await.ask("ana", Deposit { amount: 5 }).await, Ok(105));
+    assert_eq!(set_aside(folders.path(REPLACED)), [] as [PathBuf; 0]);
+}
+
+/// After a rollback, an earlier release clears the store and joins as a new node, but leaves the note.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_note_of_an_earlier_incarnation_sets_nothing_aside() {
+    let folders = Folders::new(3);
+    let mut cluster = with_deposit(&folders).await;
+    let before = cluster.node(REPLACED).me();
+    cluster.take(REPLACED).shutdown().await;
+    let note = folders.path(REPLACED).join("superseded");
+    fs::write(&note, (before.incarnation - 1).to_string()).unwrap();
+
+    cluster.start_again(&folders, [REPLACED]).await;
+    assert_eq!(cluster.node(REPLACED).me().key, before.key);
+    assert!(!note.exists());
+}
