@@ -101,10 +101,7 @@ impl NodeRecord {
             }
             stored => {
                 durably(|done| stores.clear(done)).await?;
-                let lost_storage = match &stored {
-                    Some(stored) => stored.lost_storage && stored.part != Part::Ended,
-                    None => stores.has_lost(),
-                };
+                let lost_storage = stored.as_ref().map_or_else(|| stores.has_lost(), |stored| stored.lost_storage);
                 let part = if stored.as_ref().is_some_and(Record::had_peers) { Part::Ended } else { Part::None };
                 // The clock may have been set back.
                 let later = stored.map_or(0, |stored| stored.incarnation + 1);
@@ -196,7 +193,13 @@ impl NodeRecord {
 
     /// Records that the cluster no longer counts on this incarnation. The next start begins a new one.
     pub(crate) async fn end(&self) -> io::Result<()> {
-        self.change(|record| record.part = Part::Ended).await
+        // A node that has had state again no longer lacks what it lost before.
+        let has_rejoined = self.may_have_state();
+        let end = |record: &mut Record| {
+            record.part = Part::Ended;
+            record.lost_storage &= !has_rejoined;
+        };
+        self.change(end).await
     }
 
     /// Returns the mark of the node. It may not be durable yet.
@@ -339,6 +342,26 @@ mod tests {
         vote(&*node.stores).await;
         drop(node);
         assert_eq!(NodeRecord::load(stores(&folder), 9).await.unwrap().incarnation(), 5);
+    }
+
+    #[tokio::test]
+    async fn a_node_that_has_lost_its_storage_remembers_that_until_it_has_state_again() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("casty.redb.given-up-1"), "").unwrap();
+        let node = NodeRecord::load(stores(&folder), 6).await.unwrap();
+        // The node learns of its cluster, but gets no entry.
+        node.join(&membership()).await.unwrap();
+        drop(node);
+        for _ in 0..3 {
+            assert!(NodeRecord::load(stores(&folder), 6).await.unwrap().has_lost_storage());
+        }
+
+        let node = NodeRecord::load(stores(&folder), 6).await.unwrap();
+        node.join(&membership()).await.unwrap();
+        append(&*node.stores, 2).await;
+        node.end().await.unwrap();
+        drop(node);
+        assert!(!NodeRecord::load(stores(&folder), 6).await.unwrap().has_lost_storage());
     }
 
     #[tokio::test]
