@@ -33,7 +33,7 @@ pub(crate) enum ControlMessage {
     Propose { id: u64, command: Command },
     /// The verdict on a [`Propose`](Self::Propose).
     Decided { id: u64, verdict: Verdict },
-    /// The cluster has removed this incarnation of the receiver, or replaced it by a newer one.
+    /// The cluster has removed this incarnation of the receiver. Below level 5, it may also have [replaced](Self::Replaced) it.
     Over { incarnation: u64 },
     /// The leader of the meta group asks the receiver to close its files to releases that cannot read this level. Only nodes
     /// that can read it get this message.
@@ -97,6 +97,8 @@ pub(crate) enum ControlMessage {
     Loss { group: GroupId, term: u64 },
     /// The highest [mark](super::cluster::marks) that this cluster has had of the receiver. Level 5.
     KnownMark { cluster_id: u64, mark: u64 },
+    /// The cluster has admitted a later incarnation of the receiver than this one, whose data its groups may still need. Level 5.
+    Replaced { incarnation: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -10,6 +10,7 @@ use super::NotReady;
 use super::cluster::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
 use super::inner::Inner;
+use super::peers::Capability;
 use super::services::losses;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
@@ -19,6 +20,7 @@ use crate::entity::{
 use crate::net::wire::Kind;
 use crate::net::{Inbound, Member, PeerEvent};
 use crate::raft::LeaderId;
+use crate::storage::SupersededBy;
 
 /// Passes frames and events of the cluster to the parts of the node. It is created before the node, and holds it weakly.
 #[derive(Default)]
@@ -147,14 +149,7 @@ impl Inbound for Dispatch {
                 inner.core.calls().node_down(member.key);
             }
             PeerEvent::ClientGone(_) | PeerEvent::Detached => {}
-            PeerEvent::Superseded(me) => {
-                tracing::error!(
-                    target: "casty::node::inbound",
-                    node = %label(&me.id),
-                    "a newer incarnation of this node has joined the cluster; this one stops its part in it"
-                );
-                inner.end_superseded();
-            }
+            PeerEvent::Superseded(_) => inner.end_superseded(SupersededBy::Gossip),
         }
     }
 }
@@ -195,10 +190,17 @@ impl Inner {
         members
     }
 
-    /// Notifies members whose incarnation was removed. They no longer follow the meta group, and would not find out.
+    /// Notifies members whose incarnation was removed or replaced. They no longer follow the meta group, and would not find out.
     pub(super) fn notify_removed(&self) {
-        for Member { key, incarnation, .. } in self.removed_members() {
-            self.core.links().control(key, &ControlMessage::Over { incarnation });
+        for Member { key, id, incarnation, .. } in self.removed_members() {
+            // No group counts on a removed node. That need not hold for a replaced one, which must keep its data.
+            let last = self.core.topology().and_then(|topology| topology.last_incarnation(&id));
+            let message = if last > Some(incarnation) && self.core.links().supports(key, Capability::Replacements) {
+                ControlMessage::Replaced { incarnation }
+            } else {
+                ControlMessage::Over { incarnation }
+            };
+            self.core.links().control(key, &message);
         }
     }
 
@@ -275,6 +277,7 @@ impl Inner {
             ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
             ControlMessage::Decided { id, verdict } => self.core.calls().answered(from, id, verdict),
             ControlMessage::Over { incarnation } => self.over(incarnation),
+            ControlMessage::Replaced { incarnation } => self.replaced(incarnation),
             ControlMessage::Prepare(level) => self.upgrades.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
             ControlMessage::Returned { cluster_id } => {
@@ -343,6 +346,35 @@ impl Inner {
             // The sender may have dropped earlier announcements, because it did not know this node as a member. The cluster admits
             // a node only after an announcement.
             self.announce(Some(from));
+        }
+    }
+
+    /// Stops a node that another process has replaced, and leaves a note for its [next start](super::opening::replace_superseded).
+    ///
+    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
+    fn end_superseded(self: &Arc<Self>, by: SupersededBy) {
+        tracing::error!(
+            target: "casty::node::inbound",
+            node = %label(self.core.id()),
+            "a newer incarnation of this node has joined the cluster; this one stops its part in it"
+        );
+        if let Some(folder) = self.folder_with_state()
+            && let Err(error) = folder.note_superseded(self.admission.record.incarnation(), by)
+        {
+            tracing::error!(
+                target: "casty::node::inbound",
+                error = %line(&error),
+                "cannot note that this node was replaced; the next start will find out from the cluster"
+            );
+        }
+        self.end(NotReady::Superseded);
+    }
+
+    /// Handles the message that the cluster has replaced an incarnation of this node.
+    fn replaced(self: &Arc<Self>, incarnation: u64) {
+        // Each peer repeats the message.
+        if incarnation == self.admission.record.incarnation() && self.core.readiness().why_ended().is_none() {
+            self.end_superseded(SupersededBy::MetaGroup);
         }
     }
 

@@ -199,23 +199,8 @@ impl Inner {
         }
     }
 
-    /// Stops a node that another process has replaced, and leaves a note for its [next start](super::opening::replace_superseded).
-    ///
-    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
-    pub(super) fn end_superseded(self: &Arc<Self>) {
-        if let Some(folder) = self.folder_with_state()
-            && let Err(error) = folder.note_superseded(self.admission.record.incarnation())
-        {
-            tracing::error!(
-                target: "casty::node::inner",
-                error = %line(&error),
-                "cannot note that this node was replaced; the next start will find out from the cluster"
-            );
-        }
-        self.end(NotReady::Superseded);
-    }
-
-    fn folder_with_state(&self) -> Option<&DataFolder> {
+    /// Returns the directory of the node, if its groups may need what is in it.
+    pub(super) fn folder_with_state(&self) -> Option<&DataFolder> {
         self.folder.as_ref().filter(|_| self.admission.record.may_have_state())
     }
 
@@ -230,7 +215,7 @@ impl Inner {
     pub(super) async fn record_end(&self) {
         let is_over = match self.core.readiness().why_ended() {
             Some(NotReady::Removed | NotReady::Abandoned) => true,
-            // Only gossip has replaced the node, so its groups may still need what it has stored.
+            // The other process may lack what this one has stored.
             Some(NotReady::Superseded) => self.folder_with_state().is_none(),
             _ => false,
         };

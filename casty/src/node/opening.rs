@@ -16,7 +16,7 @@ use super::record::NodeRecord;
 use super::{NodeConfig, StartError};
 use crate::base::{line, spawn_blocking_boxed};
 use crate::net::Listening;
-use crate::storage::{DataFolder, DiskSettings, FolderMember, Identity, StoreError, Stores};
+use crate::storage::{DataFolder, DiskSettings, FolderMember, Identity, StoreError, Stores, SupersededBy};
 
 /// How long a damaged node asks for permission at its start. The groups that it has led need new leaders first.
 const ASKING_MAX: Duration = Duration::from_secs(5);
@@ -97,9 +97,9 @@ pub(super) async fn find_store(config: &NodeConfig) -> Result<FoundStore, StartE
     }
 }
 
-/// Returns an empty store if the last run was superseded, and the seeds still know a later incarnation: the `last` one.
+/// Returns an empty store if the last run was superseded, and that still holds. `last` is the latest incarnation that the seeds know.
 ///
-/// Gossip alone supersedes a node, so its store may have the last copy of some writes. The files are therefore only set aside.
+/// The store may have the last copy of some writes, so its files are only set aside.
 pub(super) async fn replace_superseded(
     config: &NodeConfig,
     stores: Arc<dyn Stores>,
@@ -107,8 +107,12 @@ pub(super) async fn replace_superseded(
 ) -> Result<Arc<dyn Stores>, StartError> {
     let Some(folder) = FolderAccess::of(config) else { return Ok(stores) };
     let noted = folder.run(|folder| Ok(folder.take_superseded())).await?.map_err(StartError::Record)?;
-    let Some(incarnation) = noted.filter(|noted| Some(*noted) < last) else { return Ok(stores) };
+    let Some((incarnation, by)) = noted else { return Ok(stores) };
 
+    // The cluster may have forgotten the other process. Otherwise it supersedes this node once more.
+    if by == SupersededBy::Gossip && last <= Some(incarnation) {
+        return Ok(stores);
+    }
     // An earlier release ignores the note, and may have begun another incarnation since.
     if NodeRecord::stored_member(&*stores).map_err(StartError::Record)? != Some(incarnation) {
         return Ok(stores);

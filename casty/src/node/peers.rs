@@ -68,6 +68,8 @@ pub(crate) enum Capability {
     Losses,
     /// The mark that the cluster has had of a node.
     Marks,
+    /// The news that an incarnation was replaced, and not removed.
+    Replacements,
     /// The question of a monitor whose answer has tagged sections.
     Sections,
     /// The request to an entity whose reply nobody reads.
@@ -89,7 +91,7 @@ impl Capability {
             CallCounts => crate::base::Level::CALL_COUNTS,
             Builds | Troubles | Erasure | Archive | Mirrors => 3,
             Notices | ChunkWindows | AvoidedLeaders | CallerNames => 4,
-            HeartbeatBundles | Losses | Marks | Sections | Sends | LeaderPolls | WitnessedReads => 5,
+            HeartbeatBundles | Losses | Marks | Replacements | Sections | Sends | LeaderPolls | WitnessedReads => 5,
         }
     }
 }

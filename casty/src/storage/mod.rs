@@ -31,7 +31,8 @@ pub(crate) use budget::MemoryBudget;
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
 pub(crate) use disk::{
-    ClusterFile, DataFolder, FolderMember, OfflineFile, StoredGroup, check_backup_room, disk_reserve, used_and_free,
+    ClusterFile, DataFolder, FolderMember, OfflineFile, StoredGroup, SupersededBy, check_backup_room, disk_reserve,
+    used_and_free,
 };
 #[cfg(feature = "sim-core")]
 pub(crate) use disk::{DiskCopy, DiskLie, SimulatedFolder};

@@ -12,7 +12,7 @@ use crate::times;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// A node's data directory, a file that the node has set aside (`casty.redb.given-up-N`), or a backup
+    /// A node's data directory, a file that the node has set aside (`casty.redb.given-up-*`), or a backup
     path: PathBuf,
     /// List the entities of this group
     #[arg(long, value_name = "GROUP")]

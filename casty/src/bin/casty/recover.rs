@@ -24,7 +24,7 @@ use crate::times;
 #[command(override_usage = "casty recover [OPTIONS] --into <DIR> <SOURCE>...
        casty recover [OPTIONS] --running <HOST:PORT> [GROUP]...")]
 pub(crate) struct Options {
-    /// A backup, an archive, the data directories of stopped nodes, or files they set aside (`casty.redb.given-up-N`).
+    /// A backup, an archive, the data directories of stopped nodes, or files they set aside (`casty.redb.given-up-*`).
     /// With `--running`: group numbers or `meta`, which must come first [default: all lost groups]
     #[arg(required_unless_present = "running", value_name = "SOURCE|GROUP")]
     from: Vec<PathBuf>,

@@ -48,7 +48,7 @@ impl Drop for Leaving<'_> {
 enum Answer {
     /// The cluster has marked the node as leaving, and other nodes begin to take over.
     Leaves,
-    /// The cluster has already removed the node, or has not admitted it yet.
+    /// The cluster has already removed or replaced the node, or has not admitted it yet.
     Gone,
     /// No other node can take over: all of them have left, or the node has not joined a cluster.
     Last,
@@ -137,8 +137,9 @@ impl Departure {
             self.wait_for_replacement(&mut patience).await?;
         }
         leaving.succeeded = true;
-        // The last node has the only state of the cluster, so its next start continues with it.
-        if !matches!(answer, Answer::Last)
+        // The last node has the only state of the cluster, so its next start continues with it. A node that was gone already may
+        // have been replaced, and have the last copy of a group.
+        if matches!(answer, Answer::Leaves)
             && let Err(error) = self.admission.record.end().await
         {
             tracing::error!(
@@ -190,7 +191,8 @@ impl Departure {
         // meantime, or even the node itself.
         let is_replaced = |topology: &Topology| match topology.nodes().get(&self.core.me()) {
             Some(me) => me.stay == Stay::Leaves && !topology.needs(self.core.me()),
-            None => topology.is_over(self.core.id(), self.admission.record.incarnation()),
+            // A later incarnation would not have its data.
+            None => topology.last_incarnation(self.core.id()) == Some(self.admission.record.incarnation()),
         };
         let mut period = interval(LOOK_PERIOD);
         while patience.lasts(self) {

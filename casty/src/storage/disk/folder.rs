@@ -28,6 +28,18 @@ const IS_OUTDATED: &str = "it is an old copy, which lacks votes and writes that 
 /// The name of a note with the number of an incarnation that another process has replaced.
 const SUPERSEDED: &str = "superseded";
 
+/// Follows that number if the meta group has admitted the other process.
+const ADMITTED: &str = " admitted";
+
+/// Who has told a node that another process has replaced it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SupersededBy {
+    /// The cluster may never admit the other process, and may forget it.
+    Gossip,
+    /// The decision is final.
+    MetaGroup,
+}
+
 /// The member of a cluster whose data a directory has. It is stored beside the file, which may be too damaged to tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FolderMember {
@@ -115,15 +127,18 @@ impl DataFolder {
     }
 
     /// Tells the next start that another process has replaced this incarnation.
-    pub(crate) fn note_superseded(&self, incarnation: u64) -> io::Result<()> {
-        self.disk.notes().write(SUPERSEDED, &incarnation.to_string())
+    pub(crate) fn note_superseded(&self, incarnation: u64, by: SupersededBy) -> io::Result<()> {
+        let suffix = if by == SupersededBy::MetaGroup { ADMITTED } else { "" };
+        self.disk.notes().write(SUPERSEDED, &format!("{incarnation}{suffix}"))
     }
 
-    /// Removes that note, and returns its incarnation. The store must be open, so that no other process uses the directory.
-    pub(crate) fn take_superseded(&self) -> io::Result<Option<u64>> {
+    /// Removes that note, and returns its content. The store must be open, so that no other process uses the directory.
+    pub(crate) fn take_superseded(&self) -> io::Result<Option<(u64, SupersededBy)>> {
         let Some(text) = self.note(SUPERSEDED) else { return Ok(None) };
         self.disk.notes().remove(SUPERSEDED)?;
-        Ok(text.parse().ok())
+
+        let by = if text.ends_with(ADMITTED) { SupersededBy::MetaGroup } else { SupersededBy::Gossip };
+        Ok(text.trim_end_matches(ADMITTED).parse().ok().map(|incarnation| (incarnation, by)))
     }
 
     pub(crate) fn member(&self) -> Option<FolderMember> {

@@ -97,7 +97,7 @@ use writer::Writer;
 
 pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
-pub(crate) use folder::{DataFolder, FolderMember};
+pub(crate) use folder::{DataFolder, FolderMember, SupersededBy};
 pub(crate) use free_space::{check_backup_room, disk_reserve, used_and_free};
 pub use identity::Identity;
 #[cfg(feature = "sim-core")]

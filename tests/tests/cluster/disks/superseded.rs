@@ -1,4 +1,4 @@
-//! A node that another process with its id has replaced. Gossip decides that, so the node may still have the last copy of a write.
+//! A node that another process with its id has replaced. It may still have the last copy of a write.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ async fn a_superseded_node_continues_with_its_data_if_the_cluster_has_never_admi
     cluster.crash(REPLACED);
     start_until_superseded(&mut cluster, &folders).await;
     let note = fs::read_to_string(folders.path(REPLACED).join("superseded")).unwrap();
-    assert_eq!(note, before.incarnation.to_string());
+    assert_eq!(note, format!("{}\n", before.incarnation));
 
     // Node 1 stays away, so the deposit needs the replica of the superseded node.
     cluster.stop().await;
@@ -90,6 +90,26 @@ async fn a_superseded_node_continues_with_its_data_if_the_cluster_has_never_admi
     assert_eq!(cluster.node(REPLACED).me().key, before.key);
     assert_eq!(accounts(cluster.node(REPLACED)).await.ask("ana", Deposit { amount: 5 }).await, Ok(105));
     assert_eq!(set_aside(folders.path(REPLACED)), [] as [PathBuf; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_node_keeps_its_files_although_gossip_has_forgotten_the_other_process() {
+    let folders = Folders::new(3);
+    let mut cluster = with_deposit(&folders).await;
+    cluster.take(REPLACED).shutdown().await;
+    let empty = Folders::new(3);
+    cluster.start_again(&empty, [REPLACED]).await;
+    cluster.stop().await;
+    cluster.start_again(&folders, [0, 1]).await;
+
+    start_until_superseded(&mut cluster, &folders).await;
+    let note = fs::read_to_string(folders.path(REPLACED).join("superseded")).unwrap();
+    assert!(note.ends_with(" admitted\n"), "{note}");
+
+    // The meta group has decided, so no seed has to confirm it.
+    cluster.stop().await;
+    cluster.begin_restart(&folders, [REPLACED]).await;
+    assert_eq!(set_aside(folders.path(REPLACED)).len(), 1);
 }
 
 /// After a rollback, an earlier release clears the store and joins as a new node, but leaves the note.
