@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::engine::Engine;
 use super::meters::Meters;
@@ -15,7 +15,8 @@ use super::{LeaderId, Leadership, RaftSettings};
 /// A new leader first confirms its leadership with a read index. The read index also waits until the leader's first
 /// entry is applied, and with it everything that was committed before. After that, acknowledgements from a quorum are
 /// enough. If they stop, the leader withdraws and has to confirm its leadership again. If slow links are the cause, it
-/// steps down, because its heartbeats would still arrive and keep the other voters from electing a successor.
+/// steps down, because its heartbeats would still arrive and keep the other voters from electing a successor. So does a
+/// leader whose acknowledgements take nearly a whole lease, because it can hardly propose, not even to hand over.
 pub(super) async fn publish(
     engine: Engine,
     settings: RaftSettings,
@@ -23,6 +24,7 @@ pub(super) async fn publish(
     meters: Arc<Meters>,
 ) {
     let (mut watch, mut last) = (engine.watch_leadership(), None);
+    let mut leased_at = Instant::now();
     loop {
         let view = watch.view();
         if view.leader.is_some() && view.leader != last {
@@ -37,10 +39,12 @@ pub(super) async fn publish(
             continue;
         };
         let confirmed = if sender.borrow().ours == Some(leader) {
-            engine.quorum_age().is_some_and(|age| age <= settings.quorum_patience())
+            stay_or_step_down(&engine, leader, &settings, &mut leased_at).await
         } else {
             publish_if_changed(&sender, Leadership { leader: Some(leader), ours: None });
-            confirm_or_step_down(&engine, leader, &settings).await
+            let confirmed = confirm_or_step_down(&engine, leader, &settings).await;
+            leased_at = Instant::now();
+            confirmed
         };
         if watch.view() != view {
             continue;
@@ -54,6 +58,27 @@ pub(super) async fn publish(
     publish_if_changed(&sender, Leadership::default());
 }
 
+/// Returns whether a confirmed leader still is. `leased_at` is when it was last seen with a lease, or found near its majority.
+async fn stay_or_step_down(
+    engine: &Engine,
+    leader: LeaderId,
+    settings: &RaftSettings,
+    leased_at: &mut Instant,
+) -> bool {
+    let Some(age) = engine.quorum_age().filter(|age| *age <= settings.quorum_patience()) else { return false };
+    let has_lease = age < settings.election_max;
+    if !has_lease && leased_at.elapsed() < settings.lease_patience() {
+        return true;
+    }
+
+    if !has_lease && engine.is_too_far().await {
+        step_down(engine, leader).await;
+        return false;
+    }
+    *leased_at = Instant::now();
+    true
+}
+
 /// Returns whether a majority confirms the leadership. Ends the leadership if that majority is too far away.
 async fn confirm_or_step_down(engine: &Engine, leader: LeaderId, settings: &RaftSettings) -> bool {
     let is_too_far = async {
@@ -65,15 +90,19 @@ async fn confirm_or_step_down(engine: &Engine, leader: LeaderId, settings: &Raft
         biased;
         is_confirmed = engine.confirm(leader, settings.quorum_patience()) => is_confirmed,
         true = is_too_far => {
-            tracing::warn!(
-                target: "casty::raft::leadership",
-                group = %engine.group(),
-                "this node stops leading a group, because a majority answers too slowly; check its network and `election_timeout`"
-            );
-            engine.step_down(leader).await;
+            step_down(engine, leader).await;
             false
         }
     }
+}
+
+async fn step_down(engine: &Engine, leader: LeaderId) {
+    tracing::warn!(
+        target: "casty::raft::leadership",
+        group = %engine.group(),
+        "this node stops leading a group, because a majority answers too slowly; check its network and `election_timeout`"
+    );
+    engine.step_down(leader).await;
 }
 
 /// How often the age of the last quorum acknowledgement is checked.

@@ -84,6 +84,11 @@ impl RaftSettings {
     pub(super) fn quorum_patience(&self) -> Duration {
         self.election_max * 2
     }
+
+    /// Returns how long a leader may be without a lease before it checks whether its majority is too far away.
+    pub(super) fn lease_patience(&self) -> Duration {
+        self.election_max * 4
+    }
 }
 
 #[cfg(test)]

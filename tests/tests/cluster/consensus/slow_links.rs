@@ -110,6 +110,21 @@ async fn a_very_slow_leader_is_replaced_until_its_links_recover() {
     }
 }
 
+/// Such a leader stays confirmed, but its lease is nearly over when an answer renews it.
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_round_trips_take_nearly_a_whole_lease_is_replaced() {
+    for round_trip in (270..=300).step_by(2) {
+        println!("{round_trip} ms");
+        let setup = Setup::fast(3).await;
+        for round_trip in [100, 190, round_trip] {
+            setup.delays.set(round_trip, |node, _| node == 0);
+            setup.call_for(2).await;
+        }
+        setup.call_for(8).await;
+        assert!(!setup.leaders().contains(&Some(0)));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_node_that_slows_down_gradually_disturbs_neither_calls_nor_gossip() {
     for slow in [0, 2] {
