@@ -71,7 +71,8 @@ async fn stay_or_step_down(
         return true;
     }
 
-    if !has_lease && engine.is_too_far().await {
+    // A leader that can still propose hands over in order, and stays if no other node is nearer.
+    if !has_lease && engine.is_too_far(settings.proposing_round_trip_max()).await {
         step_down(engine, leader).await;
         return false;
     }
@@ -84,7 +85,7 @@ async fn confirm_or_step_down(engine: &Engine, leader: LeaderId, settings: &Raft
     let is_too_far = async {
         // Most leaders are confirmed at once, and need no probe.
         sleep(settings.heartbeat).await;
-        engine.is_too_far().await
+        engine.is_too_far(settings.round_trip_max()).await
     };
     tokio::select! {
         biased;

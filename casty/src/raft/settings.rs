@@ -74,6 +74,11 @@ impl RaftSettings {
         self.election_max * 2 / 3
     }
 
+    /// Returns the longest round trip to a majority that leaves enough of a lease to get a proposal through.
+    pub(super) fn proposing_round_trip_max(&self) -> Duration {
+        self.election_max * 9 / 10
+    }
+
     /// Returns the longest round trip to a node that is offered a leadership. It is below
     /// [`round_trip_max`](Self::round_trip_max), so that a link near that limit does not move leaderships back and forth.
     pub(crate) fn successor_round_trip_max(&self) -> Duration {

@@ -1,5 +1,7 @@
 //! Finds out whether slow links are the reason why a leader is not confirmed.
 
+use std::time::Duration;
+
 use tokio::time::timeout;
 
 use super::Engine;
@@ -7,11 +9,11 @@ use super::wire::Request;
 use crate::base::{NodeKey, join_all};
 
 impl Engine {
-    /// Returns whether this leader's links to a majority are too slow, while enough other voters are connected to elect
+    /// Returns whether this leader's round trips to a majority exceed `limit`, while enough other voters are connected to elect
     /// a successor.
     ///
     /// Voters answer the probe without their disks. Slow disks delay heartbeats too, but an election would not help.
-    pub(in crate::raft) async fn is_too_far(&self) -> bool {
+    pub(in crate::raft) async fn is_too_far(&self, limit: Duration) -> bool {
         let Some(mesh) = self.mesh.upgrade() else { return false };
         let sets = self.voter_sets();
         let is_majority = |counts: &dyn Fn(NodeKey) -> bool| {
@@ -25,7 +27,7 @@ impl Engine {
         let probe = async |voter| {
             let answer = mesh.ask(voter, self.group, Request::LogEnd, mesh.settings.election_max);
             // A refusal in time shows a fast link as well.
-            timeout(mesh.settings.round_trip_max(), answer).await.is_err().then_some(voter)
+            timeout(limit, answer).await.is_err().then_some(voter)
         };
         let mut voters = self.roster().voters;
         voters.retain(|voter| is_linked(*voter) && mesh.links().knows_log_ends(*voter));

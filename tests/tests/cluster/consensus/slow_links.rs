@@ -217,6 +217,19 @@ async fn a_cluster_whose_links_are_all_slow_forms_and_replaces_a_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_that_can_still_propose_stays_if_no_other_node_is_nearer() {
+    for round_trip in [216, 226, 236, 246] {
+        println!("{round_trip} ms");
+        let setup = Setup::fast(3).await;
+        for step in 1..=8 {
+            setup.delays.set(round_trip * step / 8, |_, _| true);
+            setup.call_for(1).await;
+        }
+        setup.call_for(60).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cluster_without_a_well_connected_majority_says_why_and_recovers() {
     let setup = Setup::fast(3).await;
     setup.delays.set(400, |_, _| true);
