@@ -25,6 +25,9 @@ const LOOK_PERIOD: Duration = Duration::from_millis(250);
 /// How often the node logs how many groups are left.
 const REPORT_PERIOD: Duration = Duration::from_secs(10);
 
+/// How long a node that is gone already waits to hear that it was removed. The leader of the meta group repeats that.
+const REMOVAL_NEWS_MAX: Duration = Duration::from_secs(3);
+
 /// Marks the node as leaving until the attempt has failed or its caller stops waiting. After a success, the mark stays.
 struct Leaving<'a> {
     readiness: &'a Readiness,
@@ -136,12 +139,15 @@ impl Departure {
             }
             self.wait_for_replacement(&mut patience).await?;
         }
+
+        let is_over = match answer {
+            Answer::Leaves => true,
+            Answer::Gone => self.is_needless().await,
+            // The last node has the only state of the cluster, so its next start continues with it.
+            Answer::Last => false,
+        };
         leaving.succeeded = true;
-        // The last node has the only state of the cluster, so its next start continues with it. A node that was gone already may
-        // have been replaced, and have the last copy of a group.
-        if matches!(answer, Answer::Leaves)
-            && let Err(error) = self.admission.record.end().await
-        {
+        if is_over && let Err(error) = self.admission.record.end().await {
             tracing::error!(
                 target: "casty::node::cluster::leave",
                 error = %line(&error),
@@ -149,6 +155,15 @@ impl Departure {
             );
         }
         Ok(())
+    }
+
+    /// Returns whether no group needs the store of a node that is gone already. A replaced one may have the last copy of a group.
+    async fn is_needless(&self) -> bool {
+        let readiness = self.core.readiness();
+        if !self.admission.record.may_have_state() || readiness.why_ended() == Some(NotReady::Removed) {
+            return true;
+        }
+        timeout(REMOVAL_NEWS_MAX, readiness.has_left.notified()).await.is_ok()
     }
 
     /// Asks the cluster whether this node may leave, until there is an answer. The last node waits until no other node hands

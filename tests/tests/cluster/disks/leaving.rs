@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use casty::cluster::{Durability, Kind};
+use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, REMOVE_AFTER, eventually, insecure, node, ready};
 use futures_util::future::join_all;
@@ -86,3 +87,28 @@ async fn a_restarted_node_hands_over_before_it_leaves_although_it_does_not_know_
     timeout(DEADLINE, left).await.unwrap().unwrap().unwrap();
     check_balances(&accounts[0], 50).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_was_removed_while_it_asked_to_leave_joins_at_its_next_start() {
+    let folders = Folders::new(4);
+    let mut cluster = Cluster::start_in_with(&folders, |config| config.remove_after(REMOVE_AFTER)).await;
+    // The names of a node are free when the node is removed.
+    let _desk = cluster.node(3).spawn(Desk).named("desk").await.unwrap();
+    let desk = cluster.node(0).watch_name("desk");
+    eventually(DEADLINE, "node 0 knows the name", || desk.node().is_some()).await;
+    cluster.tear_off(3);
+
+    let leaving = cluster.take(3);
+    let remove = async {
+        eventually(DEADLINE, "the node is removed", || desk.node().is_none()).await;
+        cluster.network.heal();
+    };
+    tokio::join!(leaving.leave(), remove).0.unwrap();
+    drop(leaving);
+    cluster.start_again(&folders, [3]).await;
+}
+
+struct Desk;
+
+#[actor(name = "leaving.Desk")]
+impl Desk {}
