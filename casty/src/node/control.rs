@@ -97,8 +97,8 @@ pub(crate) enum ControlMessage {
     Loss { group: GroupId, term: u64 },
     /// The highest [mark](super::cluster::marks) that this cluster has had of the receiver. Level 5.
     KnownMark { cluster_id: u64, mark: u64 },
-    /// The cluster has admitted a later incarnation of the receiver than this one, whose data its groups may still need. Level 5.
-    Replaced { incarnation: u64 },
+    /// The cluster has admitted the later incarnation `by` of the receiver, although its groups may have needed this one. Level 5.
+    Replaced { incarnation: u64, by: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

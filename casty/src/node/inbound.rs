@@ -11,6 +11,7 @@ use super::cluster::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
 use super::inner::Inner;
 use super::peers::Capability;
+use super::services::group_recovery::evicting_incarnation;
 use super::services::losses;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
@@ -195,10 +196,11 @@ impl Inner {
         for Member { key, id, incarnation, .. } in self.removed_members() {
             // No group counts on a removed node. That need not hold for a replaced one, which must keep its data.
             let last = self.core.topology().and_then(|topology| topology.last_incarnation(&id));
-            let message = if last > Some(incarnation) && self.core.links().supports(key, Capability::Replacements) {
-                ControlMessage::Replaced { incarnation }
-            } else {
-                ControlMessage::Over { incarnation }
+            let message = match last {
+                Some(by) if by > incarnation && self.core.links().supports(key, Capability::Replacements) => {
+                    ControlMessage::Replaced { incarnation, by }
+                }
+                _ => ControlMessage::Over { incarnation },
             };
             self.core.links().control(key, &message);
         }
@@ -277,7 +279,7 @@ impl Inner {
             ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
             ControlMessage::Decided { id, verdict } => self.core.calls().answered(from, id, verdict),
             ControlMessage::Over { incarnation } => self.over(incarnation),
-            ControlMessage::Replaced { incarnation } => self.replaced(incarnation),
+            ControlMessage::Replaced { incarnation, by } => self.replaced(incarnation, by),
             ControlMessage::Prepare(level) => self.upgrades.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
             ControlMessage::Returned { cluster_id } => {
@@ -349,32 +351,46 @@ impl Inner {
         }
     }
 
-    /// Stops a node that another process has replaced, and leaves a note for its [next start](super::opening::replace_superseded).
-    ///
-    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
+    /// Stops a node that another process has replaced.
     fn end_superseded(self: &Arc<Self>, by: SupersededBy) {
         tracing::error!(
             target: "casty::node::inbound",
             node = %label(self.core.id()),
             "a newer incarnation of this node has joined the cluster; this one stops its part in it"
         );
-        if let Some(folder) = self.folder_with_state()
-            && let Err(error) = folder.note_superseded(self.admission.record.incarnation(), by)
-        {
+        self.keep_state(by);
+        self.end(NotReady::Superseded);
+    }
+
+    /// Handles the message that the cluster has replaced an incarnation of this node by a later one.
+    fn replaced(self: &Arc<Self>, incarnation: u64, by: u64) {
+        // Each peer repeats the message.
+        if incarnation != self.admission.record.incarnation() || self.core.readiness().why_ended().is_some() {
+            return;
+        }
+
+        // An operator has given the node up, and no other process exists.
+        if by == evicting_incarnation(incarnation) {
+            self.keep_state(SupersededBy::MetaGroup);
+            self.end(NotReady::Removed);
+        } else {
+            self.end_superseded(SupersededBy::MetaGroup);
+        }
+    }
+
+    /// Keeps the store of a replaced node from being cleared, and leaves a note for its [next start](super::opening::replace_superseded).
+    ///
+    /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
+    fn keep_state(&self, by: SupersededBy) {
+        let record = &self.admission.record;
+        let Some(folder) = self.folder.as_ref().filter(|_| record.may_have_state()) else { return };
+        record.keep();
+        if let Err(error) = folder.note_superseded(record.incarnation(), by) {
             tracing::error!(
                 target: "casty::node::inbound",
                 error = %line(&error),
                 "cannot note that this node was replaced; the next start will find out from the cluster"
             );
-        }
-        self.end(NotReady::Superseded);
-    }
-
-    /// Handles the message that the cluster has replaced an incarnation of this node.
-    fn replaced(self: &Arc<Self>, incarnation: u64) {
-        // Each peer repeats the message.
-        if incarnation == self.admission.record.incarnation() && self.core.readiness().why_ended().is_none() {
-            self.end_superseded(SupersededBy::MetaGroup);
         }
     }
 

@@ -199,11 +199,6 @@ impl Inner {
         }
     }
 
-    /// Returns the directory of the node, if its groups may need what is in it.
-    pub(super) fn folder_with_state(&self) -> Option<&DataFolder> {
-        self.folder.as_ref().filter(|_| self.admission.record.may_have_state())
-    }
-
     /// Moves the groups that this node leads to other nodes, and takes no others.
     pub(super) async fn give_up_leaderships(&self) {
         self.core.readiness().begin_to_hand_over();
@@ -213,13 +208,10 @@ impl Inner {
 
     /// Records that the incarnation has ended, if the cluster no longer counts on it. The next start then begins a new one.
     pub(super) async fn record_end(&self) {
-        let is_over = match self.core.readiness().why_ended() {
-            Some(NotReady::Removed | NotReady::Abandoned) => true,
-            // The other process may lack what this one has stored.
-            Some(NotReady::Superseded) => self.folder_with_state().is_none(),
-            _ => false,
-        };
-        if is_over && let Err(error) = self.admission.record.end().await {
+        let over = [NotReady::Removed, NotReady::Superseded, NotReady::Abandoned];
+        if self.core.readiness().why_ended().is_some_and(|why| over.contains(&why))
+            && let Err(error) = self.admission.record.end().await
+        {
             tracing::error!(
                 target: "casty::node::inner",
                 error = %line(&error),

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -84,6 +85,8 @@ pub(crate) struct NodeRecord {
     record: Mutex<Record>,
     /// Whether this process continues with the groups of an earlier one.
     continues: bool,
+    /// Whether the store may have the last copy of some writes, although the incarnation is over.
+    is_kept: AtomicBool,
 }
 
 impl NodeRecord {
@@ -108,7 +111,7 @@ impl NodeRecord {
                 Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage, mark: 0 }
             }
         };
-        let node = Self { stores, record: Mutex::new(record), continues };
+        let node = Self { stores, record: Mutex::new(record), continues, is_kept: AtomicBool::new(false) };
         node.change(|_| {}).await?;
         Ok(node)
     }
@@ -191,8 +194,17 @@ impl NodeRecord {
         self.change(|record| record.part = Part::Member(membership.clone())).await
     }
 
+    /// Makes [`end`](Self::end) do nothing, so that no start clears the store, and `casty recover` can read it.
+    pub(crate) fn keep(&self) {
+        self.is_kept.store(true, Ordering::Release);
+    }
+
     /// Records that the cluster no longer counts on this incarnation. The next start begins a new one.
     pub(crate) async fn end(&self) -> io::Result<()> {
+        if self.is_kept.load(Ordering::Acquire) {
+            return Ok(());
+        }
+
         // A node that has had state again no longer lacks what it lost before.
         let has_rejoined = self.may_have_state();
         let end = |record: &mut Record| {

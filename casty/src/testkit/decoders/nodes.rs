@@ -617,7 +617,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
         ControlMessage::KnownMark { cluster_id: 7, mark: 300 },
-        ControlMessage::Replaced { incarnation: 3 },
+        ControlMessage::Replaced { incarnation: 3, by: 4 },
     ];
     let erasures = crate::node::ops::repairs::erasure::samples();
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).chain(&erasures).map(encoded).collect()

@@ -73,6 +73,10 @@ async fn two_neighbours_of_six_are_given_up_and_end_when_they_return() {
     }
     cluster.start_again(&folders, [4, 5]).await;
     assert_eq!(intact(&accounts[2]).await, USERS - 1);
+
+    // Their files may have the last copy of some writes.
+    let names = std::fs::read_dir(folders.path(4)).unwrap().map(|entry| entry.unwrap().file_name());
+    assert_eq!(names.filter(|name| name.to_string_lossy().contains("given-up")).count(), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -21,6 +21,7 @@ use futures_util::FutureExt;
 use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
+pub(crate) use self::plan::evicting_incarnation;
 use self::plan::{Plan, evict};
 use self::questions::{Describe, TakeOver};
 pub use self::report::{GroupRecovery, RecoverGroupError};

@@ -85,10 +85,15 @@ impl Plan {
 pub(super) fn evict(topology: &Topology, level: u16, nodes: &BTreeSet<NodeKey>) -> Vec<Command> {
     let entries = nodes.iter().filter_map(|node| topology.nodes().get(node));
     let replaced = entries.flat_map(|entry| {
-        let member = Member::new(entry.id.clone(), entry.incarnation + 1, "removed", Role::Observer);
+        let member = Member::new(entry.id.clone(), evicting_incarnation(entry.incarnation), "removed", Role::Observer);
         let node = member.key;
         let admit = if level == 0 { Command::Admit(member) } else { Command::AdmitAt { member, level } };
         [admit, Command::Leave { node }]
     });
     replaced.collect()
+}
+
+/// Returns the number of the incarnation by which [`evict`] replaces this one.
+pub(crate) fn evicting_incarnation(evicted: u64) -> u64 {
+    evicted + 1
 }
