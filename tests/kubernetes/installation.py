@@ -146,6 +146,12 @@ class Installation:
         status = self.casty("status --wait 4m --token-file /etc/shop/admin.token")
         assert f"All {count} nodes are up" in status, status
 
+    def wait_for_dns(self) -> None:
+        """Waits until the DNS lists all pods. Its cache can have an answer from before some of them existed."""
+        addresses = {pod["status"]["podIP"] for pod in self.pods().values()}
+        lookup = "kubectl exec shop-0 -- getent ahostsv4 shop-nodes"
+        wait_until("the DNS lists all pods", lambda: addresses <= set(self.attempt(lookup).stdout.split()), seconds=60)
+
     def claims(self) -> dict[str, str]:
         """Returns the volume of each claim that is not being deleted."""
         claims = [claim for claim in self.get("pvc")["items"] if "deletionTimestamp" not in claim["metadata"]]

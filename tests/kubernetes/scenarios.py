@@ -84,6 +84,7 @@ def bad_image(shop: Installation) -> Load:
 def eviction(shop: Installation) -> Load:
     """The disruption budget allows one eviction at a time."""
     shop.start()
+    shop.wait_for_dns()
     load = Load(shop)
     with load.running():
         for pod, other in (("shop-0", "shop-1"), ("shop-1", "shop-2")):
@@ -423,6 +424,7 @@ def evict_when_allowed(shop: Installation, pod: str) -> None:
 def restart_all(shop: Installation) -> None:
     _, restart = commands(DEPLOY, SECTION, 0)
     before = pod_ids(shop)
+    shop.wait_for_dns()
     shop.run(restart)
     shop.wait_for_nodes(3)
     assert not pod_ids(shop) & before
