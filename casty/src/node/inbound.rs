@@ -383,7 +383,11 @@ impl Inner {
     /// This blocks for a few syncs. The note has to be durable before the node ends, because its process may exit at once.
     fn keep_state(&self, by: SupersededBy) {
         let record = &self.admission.record;
-        let Some(folder) = self.folder.as_ref().filter(|_| record.may_have_state()) else { return };
+        let Some(folder) = &self.folder else { return };
+        if !record.may_have_state() {
+            return;
+        }
+
         record.keep();
         if let Err(error) = folder.note_superseded(record.incarnation(), by) {
             tracing::error!(

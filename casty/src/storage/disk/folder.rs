@@ -31,7 +31,7 @@ const SUPERSEDED: &str = "superseded";
 /// Follows that number if the meta group has admitted the other process.
 const ADMITTED: &str = " admitted";
 
-/// Who has told a node that another process has replaced it.
+/// The source of the news that a node was replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SupersededBy {
     /// The cluster may never admit the other process, and may forget it.
