@@ -278,7 +278,7 @@ impl Inner {
             ControlMessage::Abandoned { cluster_id } => self.carry_out(self.admission.abandoned(cluster_id)),
             ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
             ControlMessage::Decided { id, verdict } => self.core.calls().answered(from, id, verdict),
-            ControlMessage::Over { incarnation } => self.over(incarnation),
+            ControlMessage::Over { incarnation } => self.over(from, incarnation),
             ControlMessage::Replaced { incarnation, by } => self.replaced(incarnation, by),
             ControlMessage::Prepare(level) => self.upgrades.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
@@ -400,15 +400,23 @@ impl Inner {
 
     /// Handles the message that the cluster has removed an incarnation of this node. If this is the current incarnation, the node
     /// stops.
-    fn over(self: &Arc<Self>, incarnation: u64) {
-        if self.core.links().cluster().is_some_and(|cluster| cluster.me().incarnation == incarnation) {
-            if self.core.readiness().is_leaving() {
-                // The node has asked to leave, and `leave` or `shutdown` stops it in order.
-                self.core.readiness().has_left.notify_one();
-                self.replicas.close_after_removal();
-            } else {
-                self.end(NotReady::Removed);
-            }
+    fn over(self: &Arc<Self>, from: NodeKey, incarnation: u64) {
+        // Each peer repeats the message.
+        if incarnation != self.admission.record.incarnation() || self.core.readiness().why_ended().is_some() {
+            return;
+        }
+
+        // An earlier release sends the same message to a replaced node, which may have the last copy of a group.
+        if !self.core.links().supports(from, Capability::Replacements) {
+            self.keep_state(SupersededBy::MetaGroup);
+        }
+
+        if self.core.readiness().is_leaving() {
+            // The node has asked to leave, and `leave` or `shutdown` stops it in order.
+            self.core.readiness().has_left.notify_one();
+            self.replicas.close_after_removal();
+        } else {
+            self.end(NotReady::Removed);
         }
     }
 }

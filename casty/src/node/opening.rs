@@ -120,8 +120,8 @@ pub(super) async fn replace_superseded(
     if !folder.run(|folder| Ok(folder.has_room_for_copy())).await? {
         tracing::error!(
             target: "casty::node::opening",
-            "the cluster has replaced this node, and its disk has no room for a second copy of the data; free some space, or \
-             move the files out of the data directory, and start the node again"
+            "the cluster has replaced or removed this node, and its disk has no room for a second copy of the data; free some \
+             space, or move the files out of the data directory, and start the node again"
         );
         return Ok(stores);
     }
@@ -130,7 +130,7 @@ pub(super) async fn replace_superseded(
     folder.run(move |folder| folder.set_aside(folder.key_of(incarnation))).await?;
     tracing::warn!(
         target: "casty::node::opening",
-        "the cluster has replaced this node, which sets its files aside and joins as a new one; delete \
+        "the cluster has replaced or removed this node, which sets its files aside and joins as a new one; delete \
          `casty.redb.given-up-repair-*` in its data directory once the cluster has all its data"
     );
     folder.open().await

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use casty::admin::recover;
-use casty::cluster::NotReady;
+use casty::cluster::{NodeConfig, NotReady};
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
 use tokio::time::timeout;
 
 use super::recovery::alone;
@@ -16,7 +16,10 @@ const REPLACED: usize = 2;
 
 /// Starts three nodes that all have a deposit of 100.
 async fn with_deposit(folders: &Folders) -> Cluster {
-    let cluster = Cluster::start_in(folders).await;
+    deposit_in(Cluster::start_in(folders).await).await
+}
+
+async fn deposit_in(cluster: Cluster) -> Cluster {
     assert_eq!(accounts(cluster.node(0)).await.ask("ana", Deposit { amount: 100 }).await, Ok(100));
     cluster.replicated(3).await;
     cluster.quiet().await;
@@ -33,6 +36,17 @@ async fn start_until_superseded(cluster: &mut Cluster, folders: &Folders) {
 fn set_aside(folder: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.to_string_lossy().contains("given-up")).collect()
+}
+
+/// Returns the balance in the only files that the node has set aside.
+async fn recovered_balance(folders: &Folders) -> u64 {
+    let files = set_aside(folders.path(REPLACED));
+    assert_eq!(files.len(), 1, "{files:?}");
+
+    let into = Folders::new(1);
+    let recovery = recover(files, into.path(0)).await.unwrap();
+    let recovered = alone(recovery.node.as_str(), into.path(0)).await;
+    accounts(recovered.node(0)).await.ask("ana", GetBalance).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,13 +70,7 @@ async fn a_superseded_node_joins_as_a_new_one_and_keeps_files_that_can_be_recove
     cluster.start_again(&folders, [REPLACED]).await;
     assert_eq!(cluster.node(REPLACED).me().key, joined.key);
     cluster.stop().await;
-    let files = set_aside(folders.path(REPLACED));
-    assert_eq!(files.len(), 1, "{files:?}");
-
-    let into = Folders::new(1);
-    let recovery = recover(files, into.path(0)).await.unwrap();
-    let recovered = alone(recovery.node.as_str(), into.path(0)).await;
-    assert_eq!(accounts(recovered.node(0)).await.ask("ana", GetBalance).await, Ok(100));
+    assert_eq!(recovered_balance(&folders).await, 100);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,6 +118,61 @@ async fn a_replaced_node_keeps_its_files_although_gossip_has_forgotten_the_other
     cluster.stop().await;
     cluster.begin_restart(&folders, [REPLACED]).await;
     assert_eq!(set_aside(folders.path(REPLACED)).len(), 1);
+}
+
+/// Earlier releases have one message for a removal and a replacement.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_node_keeps_its_files_although_an_earlier_release_reports_a_removal() {
+    let earlier = |config: NodeConfig| config.level_newest(4);
+    let folders = Folders::new(3);
+    let mut cluster = deposit_in(Cluster::start_in_with(&folders, earlier).await).await;
+    cluster.take(REPLACED).shutdown().await;
+    let empty = Folders::new(3);
+    cluster.begin_restart_with(&empty, [REPLACED], earlier).await;
+    ready(cluster.node(REPLACED)).await;
+    cluster.stop().await;
+    cluster.begin_restart_with(&folders, [0, 1], earlier).await;
+
+    cluster.begin_restart(&folders, [REPLACED]).await;
+    assert_eq!(timeout(DEADLINE, cluster.node(REPLACED).ended()).await, Ok(NotReady::Removed));
+    cluster.take(REPLACED).shutdown().await;
+
+    cluster.start_again(&folders, [REPLACED]).await;
+    assert_eq!(accounts(cluster.node(REPLACED)).await.ask("ana", Deposit { amount: 5 }).await, Ok(105));
+    cluster.stop().await;
+    assert_eq!(recovered_balance(&folders).await, 100);
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replaced_node_keeps_its_data_and_stays_out_until_its_disk_has_room_for_a_second_copy() {
+    let folders = Folders::new(3);
+    let disk = match casty_tests::processes::Disk::mount(folders.path(REPLACED).to_owned(), 128 << 20) {
+        Ok(disk) => disk,
+        Err(error) => return casty_tests::skips::skipped("a replaced node without room", &error.to_string()),
+    };
+    let mut cluster = with_deposit(&folders).await;
+    let before = cluster.node(REPLACED).me();
+    cluster.take(REPLACED).shutdown().await;
+    let empty = Folders::new(3);
+    cluster.start_again(&empty, [REPLACED]).await;
+    cluster.take(REPLACED).shutdown().await;
+
+    // This leaves enough room to run, but less than the two reserves that a copy has to leave.
+    let spare = disk.path().join("spare");
+    fs::write(&spare, vec![0; 24 << 20]).unwrap();
+    disk.fill().unwrap();
+    fs::remove_file(spare).unwrap();
+    for _ in 0..2 {
+        start_until_superseded(&mut cluster, &folders).await;
+        assert_eq!(set_aside(disk.path()), [] as [PathBuf; 0]);
+    }
+
+    disk.free().unwrap();
+    cluster.start_again(&folders, [REPLACED]).await;
+    assert!(cluster.node(REPLACED).me().incarnation > before.incarnation);
+    cluster.stop().await;
+    assert_eq!(recovered_balance(&folders).await, 100);
 }
 
 /// After a rollback, an earlier release clears the store and joins as a new node, but leaves the note.
