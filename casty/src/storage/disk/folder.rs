@@ -209,8 +209,11 @@ struct RealFolder {
 impl RealFolder {
     /// Moves the file and its journal into a directory of their own, which `casty inspect` and `casty recover` can read.
     fn move_files(&self, replaced: NodeKey) -> io::Result<()> {
-        // A file without its journal must never be opened, even if the process is killed now.
-        note_outdated(&self.path)?;
+        // A file without its journal must never be opened, even if the process is killed now. A file that was closed in order
+        // moves in one step. It gets no note, which only a repair removes, and no cluster permits one below level 5.
+        if self.path.join(JOURNAL).try_exists()? || self.path.join(MARK).try_exists()? {
+            note_outdated(&self.path)?;
+        }
 
         // A second repair of this incarnation must not overwrite the files of the first.
         let mut folders = (1_u32..).map(|number| self.path.join(format!("{}{number}", set_aside_prefix(replaced))));

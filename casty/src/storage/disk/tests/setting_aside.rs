@@ -62,6 +62,24 @@ async fn a_kill_at_each_step_leaves_either_the_old_files_closed_or_a_store_that_
 }
 
 #[tokio::test]
+async fn an_interrupted_move_closes_only_a_file_that_has_a_journal() {
+    let path = tempfile::tempdir().unwrap();
+    let (path, folder) = (path.path(), folder_of(path.path(), identity()));
+    store_record(&folder, "old").await;
+    // The move fails when it creates this directory.
+    fs::write(set_aside_path(path, 1), "").unwrap();
+
+    assert!(folder.set_aside(OLD).is_err());
+    let stores = folder.open().unwrap();
+    assert_eq!(stores.record().unwrap().unwrap(), "old");
+    stores.close().await;
+
+    fs::write(path.join("casty.journal"), "").unwrap();
+    assert!(folder.set_aside(OLD).is_err());
+    assert!(matches!(folder.open(), Err(StoreError::Corrupted { .. })));
+}
+
+#[tokio::test]
 async fn a_second_repair_keeps_the_first_files_and_only_its_own_are_deleted() {
     let path = tempfile::tempdir().unwrap();
     let (path, folder) = (path.path(), folder_of(path.path(), identity()));
