@@ -20,6 +20,8 @@ TIMES_THE_MEMORY = 10
 # So few documents stay in memory.
 FEW = 1_000
 IDLE_SECONDS = 5
+# An idle node writes less than this in that time.
+IDLE_BYTES = 1_000_000
 GET = f"get:{DOCUMENT_BYTES}"
 PUT = f"put:{DOCUMENT_BYTES}"
 
@@ -42,6 +44,7 @@ class Store:
         with Casty("casty") as casty:
             casty.open(self._program, self.folder, self.memory)
             casty.fill(Load(PUT, 256, self.documents))
+            _wait_for_separation(casty)
             casty.shut_down()
         mark.touch()
 
@@ -76,6 +79,15 @@ def report(options: Options) -> None:
             _show_reads_of_start(casty)
             _measure(casty, store, options)
             casty.shut_down()
+
+
+def _wait_for_separation(casty: Casty) -> None:
+    """Waits until the node has separated the rows of its split groups, which would otherwise fall into the rounds."""
+    while True:
+        before = usage.bytes_passed_to_writes(casty.pids())
+        time.sleep(IDLE_SECONDS)
+        if usage.bytes_passed_to_writes(casty.pids()) - before < IDLE_BYTES:
+            return
 
 
 def _show_reads_of_start(casty: Casty) -> None:

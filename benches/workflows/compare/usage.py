@@ -38,6 +38,11 @@ def bytes_read(pids: list[int]) -> int:
     return _sum(pids, "io", "read_bytes")
 
 
+def bytes_passed_to_writes(pids: list[int]) -> int:
+    """Counts the arguments of system calls, so the writes of other processes don't matter."""
+    return _sum(pids, "io", "wchar")
+
+
 def resident_bytes(pids: list[int]) -> int:
     """Counts a shared page in equal parts for the processes that map it."""
     return _sum(pids, "smaps_rollup", "Pss") * 1024
