@@ -9,7 +9,7 @@ use crate::entity::orders::CallEnd;
 use crate::entity::runner::core::Input;
 use crate::entity::runner::leftovers::Leftovers;
 use crate::entity::table::RowName;
-use crate::ledger::{Completing, InvocationId, RunRow, samples};
+use crate::ledger::{Completing, InvocationId, RunRow};
 
 impl Test {
     /// Ends the runner, and drops its calls. Returns the next one, and the reports that it may get.
@@ -131,7 +131,7 @@ fn a_try_that_finds_its_run_cancelled_takes_its_mark_back() {
     let mut test = Test::new();
     let row = name(1, "a", "m");
     let run = RunRow::begin(InvocationId::of(&[]), &reminder(test.now), &message(), None, Level::NEWEST);
-    let run = samples::cancelled_in_attempt(run, test.now, test.now + HOUR);
+    let run = run.cancelled_in_attempt(test.now, test.now + HOUR);
     test.store(row.clone(), test.now, run.pack());
 
     test = test.next_leader();

@@ -25,6 +25,8 @@ pub(crate) mod samples;
 mod schedule;
 mod story;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 
 pub use self::cancel::CancelCause;

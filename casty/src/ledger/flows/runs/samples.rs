@@ -34,16 +34,6 @@ pub(crate) fn undoing(released: RunRow) -> RunRow {
     run
 }
 
-/// Turns a run into one of a `#[flow]` that is cancelled during an attempt.
-#[cfg(test)]
-pub(crate) fn cancelled_in_attempt(released: RunRow, since: u64, until: u64) -> RunRow {
-    let course = Course { key: KEY, has_turn: true, ..Course::default() };
-    let open = Some(StepName::new(Kind::Attempt, "hold").opened(since, until));
-    let mut run = RunRow { form: Form::Run(Box::new(course)), open, ..released };
-    run.take_cancel(&Cancel::by(CancelCause::Refused("why".to_owned())));
-    run
-}
-
 /// Turns a run into a child that has a fan-out of children. One of these has refused, and one is open.
 pub(crate) fn fanning(released: RunRow) -> RunRow {
     let step = StepAddress { name: KEY.name(), run: InvocationId::of(&[]), place: 300 }.of_item(7);
