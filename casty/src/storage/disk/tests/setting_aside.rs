@@ -63,8 +63,9 @@ async fn a_kill_at_each_step_leaves_either_the_old_files_closed_or_a_store_that_
 
 #[tokio::test]
 async fn an_interrupted_move_closes_only_a_file_that_has_a_journal() {
-    let path = tempfile::tempdir().unwrap();
-    let (path, folder) = (path.path(), folder_of(path.path(), identity()));
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let folder = folder_of(path, identity());
     store_record(&folder, "old").await;
     // The move fails when it creates this directory.
     fs::write(set_aside_path(path, 1), "").unwrap();
