@@ -16,14 +16,39 @@ pub(crate) fn rewind(recording: &mut Recording, restore: &Restore) {
 }
 
 fn rewind_each<I, O>(objects: &mut BTreeMap<String, Vec<Operation<I, O>>>, Restore { moment, at }: &Restore) {
-    let is_undone = |call: Duration| moment.end < call && call <= *at;
+    // A history adds nanoseconds to order the events of one step, and the times of the restore are whole steps.
+    let is_after = |call: Duration, step: Duration| call.as_millis() > step.as_millis();
+    let is_undone = |call: Duration| is_after(call, moment.end) && !is_after(call, *at);
     for operations in objects.values_mut() {
         operations.retain(|operation| !is_undone(operation.call));
-        for operation in operations.iter_mut().filter(|operation| operation.call <= moment.end) {
+        for operation in operations.iter_mut().filter(|operation| !is_after(operation.call, moment.end)) {
             if matches!(operation.end, End::Returned { at, .. } if at >= moment.start) {
                 // The operation has overlapped with the backup, which may have it or not.
                 operation.end = End::Unknown;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::history::History;
+
+    #[test]
+    fn all_calls_of_one_step_are_on_the_same_side_of_a_point_and_of_the_restore() {
+        let point = Duration::from_millis(10);
+        let restore = Restore { moment: point..point, at: Duration::from_millis(20) };
+        let history = History::new();
+        for step in [9, 10, 10, 11, 20, 20, 21] {
+            let now = Duration::from_millis(step);
+            history.call(0, now, step).returned(now, ());
+        }
+
+        let mut objects = BTreeMap::from([(String::new(), history.operations())]);
+        rewind_each(&mut objects, &restore);
+
+        let kept: Vec<_> = objects[""].iter().map(|operation| (operation.input, operation.returned(&()))).collect();
+        assert_eq!(kept, [(9, true), (10, false), (10, false), (21, true)]);
     }
 }
