@@ -53,7 +53,7 @@ pub(super) struct Writer {
     pub(super) load: WriterLoad,
     /// Whether the log has said that the disk has trouble.
     has_warned: AtomicBool,
-    /// Set when the folder is free. `None` for a file without a folder.
+    /// Set when the folder or the simulated disk is free. `None` for a file that has neither.
     released: Option<Arc<SetOnce<()>>>,
 }
 
@@ -95,13 +95,19 @@ impl Writer {
     pub(super) fn simulate(file: StoreFile, newest: u32, disk: SimulatedDisk) -> Self {
         // Simulations write little, and should read entries from the file too.
         let budget = MemoryBudget { logs: 16 << 10, ..MemoryBudget::default() };
-        let (writer, mut work) =
+        let (mut writer, mut work) =
             Self::new(file, newest, Meters::new(""), budget, || tokio::time::Instant::now().into_std());
         if let Some(period) = disk.scrub_period() {
             tokio::spawn(writer.new_scrub(work.file()).simulate(period));
         }
         work.separate_rows(writer.numbers.clone(), disk.separation_step_bytes());
-        tokio::spawn(work.simulate(disk));
+
+        // As with a thread, closing the store waits for the last write. That could otherwise land in the disk's next file.
+        let released = writer.released.insert(Arc::default()).clone();
+        tokio::spawn(async move {
+            work.simulate(disk).await;
+            let _ = released.set(());
+        });
         writer
     }
 

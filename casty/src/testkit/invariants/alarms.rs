@@ -22,7 +22,8 @@ impl Invariant for SoundDisksRaiseNoAlarm {
             if let Some(why) = disk.alarm() {
                 return Err(format!("node-{node} reports damage: {why}"));
             }
-            if disk.has_old_file() {
+            // A node also keeps its file if an earlier release tells it that it was removed.
+            if disk.has_old_file() && !cluster.began_with_earlier_release() {
                 return Err(format!("node-{node} has set its file aside"));
             }
         }

@@ -89,6 +89,11 @@ impl<'a> Cluster<'a> {
         self.hosts[node].is_damaged
     }
 
+    /// Returns whether a node of this run has run an earlier release.
+    pub(crate) fn began_with_earlier_release(&self) -> bool {
+        self.hosts.iter().any(Host::began_with_earlier_release)
+    }
+
     /// Returns all replicas on nodes that are running and not paused.
     pub(crate) fn replicas(&self) -> &[Replica] {
         self.replicas.get_or_init(|| self.find_replicas().collect())

@@ -302,7 +302,7 @@ impl Host {
         }
         // The time of the machine's clock. Adding the count makes the number unique on this machine.
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
-        let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
+        let earlier = self.began_with_earlier_release() && self.incarnations == 1;
         // Odd seeds upgrade, from each earlier level in turn.
         let level = match earlier {
             // Without a synced journal, a bad page of the last commit looks like a torn write.
@@ -318,6 +318,10 @@ impl Host {
         };
         self.incarnation = Some(self.start(runtime, config, disk));
         Ok(())
+    }
+
+    pub(super) fn began_with_earlier_release(&self) -> bool {
+        self.setup.upgrades && self.number == 0
     }
 
     fn process_seed(&self) -> u64 {

@@ -115,3 +115,18 @@ fn only_the_node_that_has_written_the_member_reads_it() {
     assert_eq!(folder.member(), Some(member));
     assert_eq!(folder_of(path.path(), Identity { node: "node-2".into(), ..identity() }).member(), None);
 }
+
+#[cfg(feature = "sim-core")]
+#[tokio::test(start_paused = true)]
+async fn the_writer_of_a_closed_simulated_store_leaves_the_next_file_alone() {
+    use crate::storage::{SimulatedDisk, SimulatedFolder};
+
+    let disk = SimulatedDisk::default();
+    let folder = SimulatedFolder::open(disk.clone(), &identity()).unwrap().data_folder();
+    store_record(&folder, "old").await;
+
+    folder.set_aside(OLD).unwrap();
+    store_record(&folder, "new").await;
+
+    assert_eq!(disk.alarm(), None);
+}
