@@ -9,6 +9,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
+use tokio::time::sleep;
 
 use super::machine::SnapshotData;
 use super::mesh::Mesh;
@@ -153,6 +154,15 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // Any other voter stands for election soon after this message, and could overtake a successor behind a slow link.
+        // It votes for the successor without the message, so it only needs it if the transfer fails.
+        let Route { mesh, to, group, .. } = &self.route;
+        if *request.to_node_id() != to.0 {
+            let closed = || unreachable(*to, "the group is closed");
+            let core = mesh.open_group(*group).ok_or_else(closed)?.core;
+            core.unless_closed(sleep(mesh.settings.round_trip_max())).await.ok_or_else(closed)?;
+        }
+
         match self.ask(Request::Transfer(request), option.hard_ttl()).await? {
             Response::Transfer(response) => Ok(response),
             _ => self.unexpected_response(),

@@ -103,6 +103,43 @@ async fn a_leadership_is_transferred_to_the_given_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_voter_overtakes_a_successor_behind_a_slow_link() {
+    // The voters' timers run from the last heartbeat, so the transfer begins at each distance from it.
+    for pause in (0..200).step_by(10).map(Duration::from_millis) {
+        let settings = RaftSettings::default();
+        let cluster = Cluster::new(5, settings.clone()).await;
+        let (leader, id) = cluster.leader().await;
+        cluster.write(leader, 0..1).await;
+        let successor = cluster.others(leader)[0];
+        cluster.net.delay_frames_to(key(successor), settings.successor_round_trip_max());
+        tokio::time::sleep(settings.election_max + pause).await;
+
+        let transferred = cluster.nodes[leader].group.transfer(key(successor)).await;
+
+        assert!(transferred.is_ok(), "after {pause:?}: {transferred:?}");
+        assert_eq!(cluster.leader_among(&[successor]).await.1.term, id.term + 1, "after {pause:?}");
+        cluster.shutdown().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_do_not_wait_for_the_lease_if_the_successor_is_gone() {
+    let settings = RaftSettings::default();
+    let cluster = Cluster::new(5, settings.clone()).await;
+    let (leader, _) = cluster.leader().await;
+    cluster.write(leader, 0..1).await;
+    let voters = cluster.others(leader);
+    cluster.isolate(voters[0]);
+
+    let begun = Instant::now();
+    cluster.nodes[leader].group.engine().transfer(key(voters[0])).await.unwrap();
+    cluster.leader_among(&voters[1..]).await;
+
+    assert!(begun.elapsed() < settings.election_max + settings.election_min, "{:?}", begun.elapsed());
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leadership_has_ended_when_its_transfer_fails() {
     let (cluster, leader, id) = Cluster::three(RaftSettings::default()).await;
     let to = (leader + 1) % 3;

@@ -2,11 +2,13 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
 
 use crate::base::NodeKey;
 use crate::raft::{Host, Links};
@@ -27,7 +29,9 @@ struct Inner {
     older: HashSet<NodeKey>,
     /// How many frames were sent.
     frames: u64,
-    lanes: HashMap<(NodeKey, NodeKey), (mpsc::Sender<Bytes>, AbortHandle)>,
+    lanes: HashMap<(NodeKey, NodeKey), (mpsc::Sender<SentFrame>, AbortHandle)>,
+    /// How long frames take to reach a node.
+    delays: HashMap<NodeKey, Duration>,
     /// How many of the next frames on a lane are lost without a notification.
     lose: HashMap<(NodeKey, NodeKey), u32>,
     /// How many of the next snapshot chunks on a lane are damaged.
@@ -38,6 +42,11 @@ struct Inner {
     break_at: Option<u32>,
     /// This chunk is damaged.
     damage_at: Option<u32>,
+}
+
+struct SentFrame {
+    bytes: Bytes,
+    arrival: Option<Instant>,
 }
 
 /// Frames of at least this size are snapshot chunks.
@@ -86,6 +95,11 @@ impl Net {
     /// Lets a node appear as one of release 0.1.1.
     pub(super) fn make_older(&self, node: NodeKey) {
         self.inner.lock().older.insert(node);
+    }
+
+    /// Delays all further frames to a node.
+    pub(super) fn delay_frames_to(&self, node: NodeKey, delay: Duration) {
+        self.inner.lock().delays.insert(node, delay);
     }
 
     /// Returns how many frames were sent.
@@ -153,17 +167,21 @@ impl Links for NodeLinks {
             return true;
         }
         let from = self.me;
+        let arrival = inner.delays.get(&to).map(|delay| Instant::now() + *delay);
         let (lane, _) = inner.lanes.entry(lane_key).or_insert_with(|| {
-            let (lane, mut frames) = mpsc::channel::<Bytes>(4_096);
+            let (lane, mut frames) = mpsc::channel::<SentFrame>(4_096);
             let deliver = tokio::spawn(async move {
                 while let Some(frame) = frames.recv().await {
+                    if let Some(arrival) = frame.arrival {
+                        sleep_until(arrival).await;
+                    }
                     let Some(host) = host.upgrade() else { return };
-                    host.receive(from, frame);
+                    host.receive(from, frame.bytes);
                 }
             });
             (lane, deliver.abort_handle())
         });
-        lane.try_send(frame.into()).is_ok()
+        lane.try_send(SentFrame { bytes: frame.into(), arrival }).is_ok()
     }
 
     fn is_up(&self, to: NodeKey) -> bool {
