@@ -23,7 +23,7 @@ impl Invariant for SoundDisksRaiseNoAlarm {
                 return Err(format!("node-{node} reports damage: {why}"));
             }
             // A node also keeps its file if an earlier release tells it that it was removed.
-            if disk.has_old_file() && !cluster.began_with_earlier_release() {
+            if disk.has_old_file() && !cluster.has_departed_during_upgrade(node) {
                 return Err(format!("node-{node} has set its file aside"));
             }
         }

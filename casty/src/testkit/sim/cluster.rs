@@ -89,9 +89,9 @@ impl<'a> Cluster<'a> {
         self.hosts[node].is_damaged
     }
 
-    /// Returns whether a node of this run has run an earlier release.
-    pub(crate) fn began_with_earlier_release(&self) -> bool {
-        self.hosts.iter().any(Host::began_with_earlier_release)
+    /// Returns whether a node of this machine has left or was removed, in a run with an earlier release.
+    pub(crate) fn has_departed_during_upgrade(&self, node: usize) -> bool {
+        self.hosts[node].has_departed_during_upgrade()
     }
 
     /// Returns all replicas on nodes that are running and not paused.

@@ -17,7 +17,7 @@ use super::trace::Trace;
 use crate::actor::Provided;
 use crate::base::{GroupId, Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
-use crate::node::{Node, NodeConfig};
+use crate::node::{Node, NodeConfig, NotReady};
 use crate::storage::{Identity, SimulatedDisk, SimulatedFolder, StoreError, Stores};
 use crate::testkit::Program;
 
@@ -56,6 +56,8 @@ pub(super) struct Host {
     ended_behind: bool,
     /// Whether the disk was damaged or reverted, and the run has not seen its repair yet.
     pub(super) is_damaged: bool,
+    /// Whether a process of this machine has ended after it asked to leave, or because the cluster had removed it.
+    has_departed: bool,
     /// How often the node was renamed.
     renamed: u64,
     /// How far the clock of the machine is ahead of the simulated time.
@@ -157,6 +159,11 @@ impl Process {
     /// Whether the node has asked to leave.
     pub(super) fn is_leaving(&self) -> bool {
         self.leaving.load(Ordering::Relaxed)
+    }
+
+    /// Whether the node has stopped because the cluster removed it.
+    fn was_removed(&self) -> bool {
+        self.ended() == Some(NotReady::Removed.to_string())
     }
 
     /// Whether the node was told to shut down.
@@ -261,6 +268,7 @@ impl Host {
             incarnations: 0,
             ended_behind: false,
             is_damaged: false,
+            has_departed: false,
             renamed: 0,
             clock_ahead: Duration::ZERO,
             pace: STEP,
@@ -302,7 +310,7 @@ impl Host {
         }
         // The time of the machine's clock. Adding the count makes the number unique on this machine.
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
-        let earlier = self.began_with_earlier_release() && self.incarnations == 1;
+        let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
         // Odd seeds upgrade, from each earlier level in turn.
         let level = match earlier {
             // Without a synced journal, a bad page of the last commit looks like a torn write.
@@ -320,8 +328,9 @@ impl Host {
         Ok(())
     }
 
-    pub(super) fn began_with_earlier_release(&self) -> bool {
-        self.setup.upgrades && self.number == 0
+    /// Returns whether an earlier release may have told a node of this machine that it was removed.
+    pub(super) fn has_departed_during_upgrade(&self) -> bool {
+        self.setup.upgrades && self.has_departed
     }
 
     fn process_seed(&self) -> u64 {
@@ -389,6 +398,7 @@ impl Host {
             false => self.setup.network.end_process(self.number),
         }
         let Some(incarnation) = self.incarnation.take() else { return false };
+        self.has_departed |= incarnation.process.is_leaving() || incarnation.process.was_removed();
         if let Disk::Durable(folder) = &incarnation.disk {
             let disk = folder.disk();
             // Only the node may find damage, so the simulator does not read such a disk.
