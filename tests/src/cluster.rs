@@ -356,6 +356,18 @@ impl Cluster {
         .await;
     }
 
+    /// Waits until the nodes are [quiet](Self::quiet), and will accept a copy of their folders that is made now.
+    ///
+    /// A new node can be ready before it raises its first mark, and refuses a copy from before that as old.
+    pub async fn quiet_for_copies(&self, folders: &Folders) {
+        // A node that is alone has no mark.
+        if self.size() > 1 {
+            let have_marks = || (0..folders.len()).all(|number| self.node(number).has_raised_mark());
+            eventually(DEADLINE, "each node with a folder has raised its mark", have_marks).await;
+        }
+        self.quiet().await;
+    }
+
     /// Returns ids of entities whose group is led by this node, according to the node itself. Each id is `prefix` and a number.
     pub fn ids_led_by<A: Registered>(
         &self,

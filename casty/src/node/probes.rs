@@ -39,6 +39,12 @@ impl Node {
         self.inner.core.stores().vitals().is_some_and(|disk| disk.separation != SeparationState::Finished)
     }
 
+    /// Returns whether the meta group has recorded a raised mark of this node, for tests that copy its directory while it runs.
+    #[doc(hidden)]
+    pub fn has_raised_mark(&self) -> bool {
+        self.inner.core.disks().borrow().mark_of(self.inner.core.me()).is_some_and(|mark| mark > 0)
+    }
+
     /// Returns how many entries of maps the replicas of this node have, or `None` while a dropped map is not swept, for tests.
     ///
     /// # Errors

@@ -1,8 +1,8 @@
 //! Notices that the data directory of this node is an old copy, such as the snapshot of a virtual machine.
 //!
 //! Such a node has forgotten votes and entries that the others count on. So each node stores a counter, its *mark*. It
-//! raises the mark before it is ready, and then once a minute: it first syncs the new value, and then proposes it. A
-//! sound directory is therefore never behind any replica of the meta group.
+//! raises the mark at each start, and then once a minute: it first syncs the new value, and then proposes it. A sound
+//! directory is therefore never behind any replica of the meta group. A restarted node raises it before it is ready.
 //!
 //! Each peer names the mark that it knows as soon as a link opens, so an old copy is refused before its first vote.
 

@@ -33,7 +33,7 @@ async fn an_observer_that_is_ahead_of_a_sole_voter_gets_its_history_and_serves_a
     let [voter, observer] = names(&cluster, &[0, 1]).await.try_into().unwrap();
     let mut leadership = observer.leadership();
     put(&voter, "kept").await.unwrap();
-    cluster.quiet().await;
+    cluster.quiet_for_copies(&folders).await;
     let copies = as_after_a_blackout(&folders);
     // The declaration of the type puts the observer ahead in the meta group too.
     let accounts = cluster.entities::<Account>("account").await.remove(1);

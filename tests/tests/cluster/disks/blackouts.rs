@@ -23,7 +23,7 @@ async fn blackout() -> (Cluster, Folders) {
     for user in 0..USERS {
         assert_eq!(accounts.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
     }
-    cluster.quiet().await;
+    cluster.quiet_for_copies(&folders).await;
     for number in 0..3 {
         for file in ["casty.redb", "casty.journal"] {
             fs::copy(folders.path(number).join(file), copies.path(number).join(file)).unwrap();
@@ -75,7 +75,7 @@ async fn a_follower_that_does_not_know_of_its_lost_entries_gets_them_again() {
     let mut cluster = Cluster::start_in_with(&folders, casty_tests::cluster::steady).await;
     let accounts = accounts(cluster.node(0)).await;
     cluster.replicated(3).await;
-    cluster.quiet().await;
+    cluster.quiet_for_copies(&folders).await;
     let copy = |from: &Path, to: &Path| {
         for file in ["casty.redb", "casty.journal", "unsynced"] {
             fs::copy(from.join(file), to.join(file)).unwrap();

@@ -129,7 +129,7 @@ async fn before_a_blackout(folders: &Folders) -> (Cluster, Folders, Reader) {
     let rooms = cluster.entities::<Room>("room").await.remove(0);
     say(&rooms, 0..5).await;
     cluster.replicated(folders.len()).await;
-    cluster.quiet().await;
+    cluster.quiet_for_copies(folders).await;
     let copies = as_after_a_blackout(folders);
 
     say(&rooms, 5..10).await;
@@ -189,7 +189,7 @@ async fn a_replica_that_finds_its_committed_lines_replaced_resets_followers() {
     let all = cluster.entities::<Room>("room").await;
     say(&all[0], 0..5).await;
     cluster.replicated(3).await;
-    cluster.quiet().await;
+    cluster.quiet_for_copies(&folders).await;
 
     // Only nodes 0 and 2 get these lines. Then nodes 1 and 0 elect a leader, after node 0 has lost them.
     let mut earlier = Folders::new(1);
