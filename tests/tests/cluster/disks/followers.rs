@@ -194,7 +194,8 @@ async fn a_replica_that_finds_its_committed_lines_replaced_resets_followers() {
     // Only nodes 0 and 2 get these lines. Then nodes 1 and 0 elect a leader, after node 0 has lost them.
     let mut earlier = Folders::new(1);
     copy_folder(folders.path(0), earlier.path(0));
-    cluster.crash(1);
+    // The tasks of a crashed node end a moment later, so it could still store the lines.
+    cluster.take(1).shutdown().await;
     say(&all[2], 5..10).await;
     let mut reader = Reader::default();
     reader.expect(&all[2], 0..10).await;
