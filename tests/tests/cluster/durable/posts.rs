@@ -1,6 +1,7 @@
 //! Posts from one entity to another.
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use casty::actor::{Access, Handles, Port};
 use casty::admin::recover;
@@ -9,6 +10,7 @@ use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, steady};
 use casty_tests::gates::Gate;
+use tokio::time::{interval, timeout};
 
 use super::reminders::stuck_of;
 use crate::disks::recovery::alone;
@@ -273,5 +275,17 @@ async fn a_handler_whose_posts_cannot_be_stored_is_undone() {
     assert_eq!(boxes.entity("eager").got().await.unwrap().len(), 4);
     Gate::of("away").open(100);
     reaches(&mut boxes.subscribe("away", Got), [vec!["slow".to_owned()], vec!["x".repeat(20); 6]].concat()).await;
-    write(BOXES, "away", vec![large]).await.unwrap();
+
+    // A post keeps its room until its sender has committed its removal, which the target does not wait for.
+    let mut attempts = interval(Duration::from_millis(10));
+    let first_with_room = async {
+        loop {
+            attempts.tick().await;
+            let written = write(BOXES, "away", vec![large.clone()]).await;
+            if written != Err(AskError::MailboxFull) {
+                break written;
+            }
+        }
+    };
+    assert_eq!(timeout(DEADLINE, first_with_room).await, Ok(Ok(())));
 }
