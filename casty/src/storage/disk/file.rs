@@ -160,7 +160,7 @@ impl StoreFile {
         let full_disk = Arc::<FullDisk>::default();
         let read_pace = Arc::new(ReadPace::of(identity.node.as_str()));
         let damage = checks.damage.clone();
-        let file = PatientFile::new(Box::new(backend), full_disk.clone(), read_pace.clone());
+        let file = PatientFile::new(Box::new(backend), full_disk.clone(), read_pace.clone(), settings.cache_bytes);
         file.set_current(true);
         let database = OpenDatabase::open(&path, file, checks, settings.cache_bytes)?;
         damage.forget_verdict();

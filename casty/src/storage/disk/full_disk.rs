@@ -21,6 +21,9 @@ pub(super) const PERIOD: Duration = Duration::from_millis(250);
 /// A buffer for unsynced writes that is larger than this is freed after the sync.
 const REUSED_BYTES: usize = 1 << 20;
 
+/// A commit may leave half the size of the cache unsynced, or this much if that is more.
+const UNSYNCED_BYTES_MIN: usize = 4 << 20;
+
 /// Tells whether writes to a file wait because the disk is full.
 #[derive(Debug, Default)]
 pub(super) struct FullDisk {
@@ -94,6 +97,7 @@ pub(super) struct PatientFile {
     disk: Arc<FullDisk>,
     /// Held during each write and sync. It is fair, because a busy writer would otherwise starve a read.
     unsynced: FairMutex<Unsynced>,
+    unsynced_bytes_max: usize,
     /// Whether some of these writes may not be in the file, because the disk was full.
     is_incomplete: AtomicBool,
     /// Only the file of the node waits. An unfinished copy and a replaced file fail, because their removal frees space.
@@ -111,13 +115,26 @@ struct Unsynced {
 
 impl PatientFile {
     /// Returns a file that is not the [current](Self::set_current) one yet.
-    pub(super) fn new(file: Box<dyn StorageBackend>, disk: Arc<FullDisk>, pace: Arc<ReadPace>) -> Self {
-        Self { pace, file, disk, unsynced: FairMutex::default(), is_incomplete: false.into(), is_current: false.into() }
+    pub(super) fn new(
+        file: Box<dyn StorageBackend>,
+        disk: Arc<FullDisk>,
+        pace: Arc<ReadPace>,
+        cache_bytes: usize,
+    ) -> Self {
+        Self {
+            pace,
+            file,
+            disk,
+            unsynced: FairMutex::default(),
+            unsynced_bytes_max: UNSYNCED_BYTES_MIN.max(cache_bytes / 2),
+            is_incomplete: false.into(),
+            is_current: false.into(),
+        }
     }
 
     /// Returns a file that no node uses, and that never waits.
     pub(super) fn plain(file: Box<dyn StorageBackend>) -> Self {
-        Self::new(file, Arc::default(), Arc::default())
+        Self::new(file, Arc::default(), Arc::default(), 0)
     }
 
     /// Sets whether it is the file of the node, and neither an unfinished copy nor a replaced file.
@@ -217,6 +234,8 @@ impl PatientFile {
         if !self.is_current() {
             return Ok(self.file.write(offset, data)?);
         }
+        self.make_room(data.len())?;
+
         let mut unsynced = self.unsynced.lock();
         match self.file.write(offset, data).map_err(io::Error::from) {
             Err(why) if is_full(&why) && self.disk.may_wait() => {
@@ -226,6 +245,20 @@ impl PatientFile {
         }
         unsynced.push(offset, data);
         Ok(())
+    }
+
+    /// Syncs in the middle of a large commit, so that its writes don't all stay in memory.
+    fn make_room(&self, bytes: usize) -> io::Result<()> {
+        let fits = self.unsynced.lock().bytes.len() + bytes <= self.unsynced_bytes_max;
+        // On a full disk, only the commit may wait, and it needs all these writes.
+        if fits || self.is_incomplete.load(Ordering::Acquire) {
+            return Ok(());
+        }
+
+        match self.sync(false) {
+            Err(why) if is_full(&why) && self.disk.may_wait() => Ok(()),
+            synced => synced,
+        }
     }
 }
 
@@ -275,4 +308,79 @@ fn overlay(offset: u64, out: &mut [u8], at: u64, data: &[u8]) {
 /// Returns whether the cause of an error is a full disk.
 fn is_full(why: &io::Error) -> bool {
     matches!(why.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
+}
+
+#[cfg(test)]
+mod tests {
+    use redb::BackendError;
+    use redb::backends::InMemoryBackend;
+
+    use super::*;
+
+    const PAGE_BYTES: usize = 1 << 20;
+    const PAGES: usize = 12;
+
+    /// A file that loses all its content if a sync finds the disk full.
+    #[derive(Debug)]
+    struct DelayedAllocation {
+        content: InMemoryBackend,
+        is_full: Arc<AtomicBool>,
+    }
+
+    impl StorageBackend for DelayedAllocation {
+        fn len(&self) -> Result<u64, BackendError> {
+            self.content.len()
+        }
+
+        fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+            self.content.read(offset, out)
+        }
+
+        fn set_len(&self, length: u64) -> Result<(), BackendError> {
+            self.content.set_len(length)
+        }
+
+        fn sync_data(&self) -> Result<(), BackendError> {
+            if self.is_full.load(Ordering::Relaxed) {
+                self.content.write(0, &vec![0; PAGES * PAGE_BYTES])?;
+                return Err(io::Error::from(ErrorKind::StorageFull).into());
+            }
+            Ok(())
+        }
+
+        fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+            self.content.write(offset, data)
+        }
+    }
+
+    /// Returns a file in the middle of a large commit.
+    fn with_pages(is_full: Arc<AtomicBool>) -> PatientFile {
+        let file = PatientFile::plain(Box::new(DelayedAllocation { content: InMemoryBackend::new(), is_full }));
+        file.set_current(true);
+        file.disk.begin_waiting();
+        file.set_len((PAGES * PAGE_BYTES) as u64).unwrap();
+
+        for page in 0..PAGES {
+            file.write((page * PAGE_BYTES) as u64, &vec![7; PAGE_BYTES]).unwrap();
+        }
+        file
+    }
+
+    #[test]
+    fn a_large_commit_keeps_only_its_last_writes_in_memory() {
+        let file = with_pages(Arc::default());
+        assert!(file.unsynced.lock().bytes.capacity() <= UNSYNCED_BYTES_MIN);
+    }
+
+    #[test]
+    fn a_commit_repeats_the_writes_that_an_early_sync_has_lost_on_a_full_disk() {
+        let is_full = Arc::new(AtomicBool::new(true));
+        let file = with_pages(is_full.clone());
+
+        is_full.store(false, Ordering::Relaxed);
+        file.disk.while_committing(|| file.sync_data()).unwrap();
+        let mut stored = vec![0; PAGES * PAGE_BYTES];
+        file.backend().read(0, &mut stored).unwrap();
+        assert!(stored.iter().all(|byte| *byte == 7));
+    }
 }

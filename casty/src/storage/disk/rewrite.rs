@@ -169,7 +169,12 @@ impl<'a> Rewrite<'a> {
     }
 
     fn open_copy(&self, backend: impl StorageBackend) -> io::Result<OpenDatabase> {
-        let file = PatientFile::new(Box::new(backend), self.file.full_disk.clone(), self.file.read_pace.clone());
+        let file = PatientFile::new(
+            Box::new(backend),
+            self.file.full_disk.clone(),
+            self.file.read_pace.clone(),
+            self.file.cache_bytes,
+        );
         let checks = PageChecks {
             damage: self.file.damage.clone(),
             device: FileDevice::of(&self.path),
