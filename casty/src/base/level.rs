@@ -183,6 +183,9 @@ impl Level {
     #[cfg(feature = "export")]
     pub(crate) const EARLY_EXPIRY: u16 = 6;
 
+    /// The level from which a repair that a wrong clock has dated far ahead doesn't count against the weekly limit.
+    pub(crate) const MISDATED_REPAIRS: u16 = 6;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

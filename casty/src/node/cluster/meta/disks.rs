@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use super::{Command, Decisions, Stay, Topology, Verdict};
-use crate::base::{BoxError, NodeId, NodeKey};
+use crate::base::{BoxError, Level, NodeId, NodeKey};
 use crate::codec::decode;
 use crate::storage::{LogStore, Payload};
 
@@ -59,6 +59,14 @@ pub(crate) enum DiskChange {
     Mark { node: NodeKey, mark: u64 },
     /// Permits a repair. The proposer has checked that the other nodes can do without this incarnation.
     Repair { id: NodeId, replaced: NodeKey, time_ms: u64 },
+}
+
+impl PermittedRepair {
+    /// Returns whether the repair belongs to the last week. One from the distant future was recorded by a wrong clock.
+    fn is_recent(&self, now_ms: u64, level: u16) -> bool {
+        let is_misdated = level >= Level::MISDATED_REPAIRS && self.time_ms.saturating_sub(now_ms) >= WEEK_MS;
+        now_ms.saturating_sub(self.time_ms) < WEEK_MS && !is_misdated
+    }
 }
 
 impl KnownDisks {
@@ -113,9 +121,9 @@ impl KnownDisks {
     }
 
     /// Returns whether a node has repaired itself too often to replace this incarnation too.
-    pub(crate) fn has_used_up_repairs(&self, id: &NodeId, replaced: NodeKey, now_ms: u64) -> bool {
+    pub(crate) fn has_used_up_repairs(&self, id: &NodeId, replaced: NodeKey, now_ms: u64, level: u16) -> bool {
         let counts = |repair: &&PermittedRepair| {
-            repair.id == *id && repair.replaced != replaced && now_ms.saturating_sub(repair.time_ms) < WEEK_MS
+            repair.id == *id && repair.replaced != replaced && repair.is_recent(now_ms, level)
         };
         self.repairs.iter().filter(counts).count() >= WEEKLY_REPAIRS_MAX
     }
@@ -140,7 +148,8 @@ impl KnownDisks {
         if topology.key_of(&id).is_some_and(|current| current != replaced) {
             return Verdict::Overtaken;
         }
-        if self.other_repair(&id).is_some() || self.has_used_up_repairs(&id, replaced, time_ms) {
+        let level = topology.level().number;
+        if self.other_repair(&id).is_some() || self.has_used_up_repairs(&id, replaced, time_ms, level) {
             return Verdict::Overtaken;
         }
         // A node asks again at its start, and through several seeds.
@@ -148,7 +157,7 @@ impl KnownDisks {
             return Verdict::Agreed;
         }
 
-        self.repairs.retain(|it| it.stage == RepairStage::Open || time_ms.saturating_sub(it.time_ms) < WEEK_MS);
+        self.repairs.retain(|it| it.stage == RepairStage::Open || it.is_recent(time_ms, level));
         let relies_on = sources_of_repair(&id, replaced, topology);
         self.repairs.push(PermittedRepair { id, replaced, time_ms, stage: RepairStage::Open, relies_on });
         self.follow(topology);
@@ -283,6 +292,23 @@ mod tests {
         assert!(!cluster.permits("a", 7, WEEK_MS + 4));
         assert!(cluster.permits("a", 7, WEEK_MS + 5));
         assert_eq!(cluster.stages(), [RepairStage::Copied, RepairStage::Open], "the oldest one is forgotten");
+    }
+
+    #[test]
+    fn repairs_under_a_clock_that_was_a_year_ahead_do_not_count() {
+        let permits = [Level::MISDATED_REPAIRS - 1, Level::MISDATED_REPAIRS].map(|level| {
+            let mut cluster = Cluster::new();
+            for incarnation in [5, 6] {
+                assert!(cluster.permits("a", incarnation, 52 * WEEK_MS));
+                cluster.decide(Command::Admit(member("a", incarnation + 1)));
+                cluster.settle();
+            }
+
+            let nodes = cluster.topology.nodes().keys().copied().collect();
+            cluster.decide(Command::Rise { level: Level::of(level), nodes });
+            cluster.permits("a", 7, 0)
+        });
+        assert_eq!(permits, [false, true], "below that level, the replicas of 0.1.5 must decide the same");
     }
 
     #[test]

@@ -232,7 +232,7 @@ impl SelfRepair {
 
         let time_ms = millis(self.core.env().now());
         let disks = self.core.disks().borrow().clone();
-        if disks.has_used_up_repairs(id, replaced, time_ms) {
+        if disks.has_used_up_repairs(id, replaced, time_ms, topology.level().number) {
             return Err(RepairObstacle::TooOften);
         }
         if let Some(other) = disks.other_repair(id) {

@@ -63,7 +63,8 @@ impl Survey<'_> {
         let mut named: Vec<&NodeId> = Vec::new();
         let mut notes = Vec::new();
         for repair in self.disks.repairs().iter().rev() {
-            let age = self.now.saturating_sub(repair.time_ms / 1_000);
+            // A wrong clock may have dated it ahead.
+            let age = self.now.abs_diff(repair.time_ms / 1_000);
             // Until its next incarnation joins, the node has another finding. It may still turn out to be sound.
             let has_returned = self.topology.key_of(&repair.id).is_some_and(|current| current != repair.replaced);
             if age < MENTIONED_FOR && has_returned && !named.contains(&&repair.id) {
