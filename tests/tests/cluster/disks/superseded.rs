@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use casty::admin::recover;
 use casty::cluster::{LeaveError, NodeConfig, NotReady, StartError};
-use casty::monitor::FindingKind;
+use casty::monitor::{FindingKind, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
 use casty_tests::health::health_with;
@@ -147,6 +147,25 @@ async fn a_replaced_node_keeps_its_files_although_gossip_has_forgotten_the_other
     cluster.start_again(&folders, [1]).await;
     cluster.start_again(&folders, [REPLACED]).await;
     assert_eq!(set_aside(folders.path(REPLACED)).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_replaced_nodes_with_their_old_volumes_are_no_majority() {
+    let folders = Folders::new(3);
+    let mut cluster = with_deposit(&folders).await;
+    let empty = Folders::new(3);
+    for number in [1, REPLACED] {
+        cluster.take(number).shutdown().await;
+        cluster.start_again(&empty, [number]).await;
+        cluster.replicated(3).await;
+        cluster.quiet().await;
+    }
+    cluster.stop().await;
+    cluster.begin_restart(&folders, [0, 1, REPLACED]).await;
+
+    let health = health_with(cluster.node(0), |health| health.headline.contains("latest voters")).await;
+    assert_eq!(health.status, Status::Unavailable);
+    assert!(health.advice.contains("directories that they have used last"), "{health:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

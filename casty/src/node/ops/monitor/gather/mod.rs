@@ -69,6 +69,10 @@ impl Surveyor {
             survey.set_behind(GroupId::META, self.core.me());
         }
 
+        let voters = self.core.host().group(GroupId::META).map(|meta| meta.roster().voters).unwrap_or_default();
+        let running = voters.iter().filter(|node| survey.is_reached(**node) || self.core.reaches(**node)).count();
+        survey.lacks_logged_voters = 2 * running < voters.len();
+
         for member in self.core.links().members() {
             let mut nodes = topology.nodes().iter();
             let earlier = nodes.find(|(_, entry)| entry.id == member.id && entry.incarnation < member.incarnation);

@@ -31,6 +31,7 @@ impl Survey<'_> {
         let mut findings = Vec::new();
         findings.extend(self.disk_findings());
         findings.extend(self.lost_groups());
+        findings.extend(self.missing_logged_voters());
         findings.extend(self.unwritable_groups());
         findings.extend(self.damage_findings());
         findings.extend(self.secrets());
@@ -78,6 +79,24 @@ impl Survey<'_> {
         findings.extend(self.controls.iter().filter(|it| it.status != Ok).cloned());
         findings.shared_sort_by_key(|finding| Reverse(finding.status));
         findings
+    }
+
+    /// Returns a finding if the meta group only seems to have a majority.
+    fn missing_logged_voters(&self) -> Option<Finding> {
+        let meta = self.groups.iter().find(|group| group.id == GroupId::META)?;
+        if !self.lacks_logged_voters || meta.leader.is_some() || !meta.has_majority() {
+            return None;
+        }
+
+        Some(Finding::new(
+            FindingKind::NoMajority,
+            Unavailable,
+            "Group meta has no majority, because its latest voters don't run.",
+            format!(
+                "Start all nodes with the data directories that they have used last. If those are lost, run `{}`.",
+                self.recover
+            ),
+        ))
     }
 
     /// Returns the findings of a node that may be the one that is cut off.

@@ -31,6 +31,9 @@ pub(crate) struct Survey<'a> {
     pub(crate) unused: Vec<Standing>,
     /// The nodes of the cluster that run again without their data, and wait to be admitted.
     pub(crate) returned: BTreeSet<NodeKey>,
+    /// Whether most voters in this node's log of the meta group don't run. After a restart without a leader, the topology may be
+    /// older than that log, and name voters that were replaced.
+    pub(crate) lacks_logged_voters: bool,
     /// The last known address of each node.
     pub(crate) addresses: SmallMap<NodeKey, String>,
     /// The last known zone of each node that has one.
@@ -213,6 +216,7 @@ impl<'a> Survey<'a> {
             groups,
             unused,
             returned: BTreeSet::new(),
+            lacks_logged_voters: false,
             addresses: SmallMap::new(),
             zones: SmallMap::new(),
             versions: Vec::new(),
