@@ -132,7 +132,7 @@ pub(super) async fn replace_superseded(
         let why = if is_removed { WAS_REMOVED } else { WAS_SUPERSEDED };
         let request = RepairRequest::new(incarnation, why, (!has_room).then_some(RepairObstacle::NoRoom));
         if let RepairAnswer::Refused { reason } = ask_members(listening, member, request).await {
-            return keep_superseded(&folder, stores, by, reason).await;
+            return keep_superseded(&folder, stores, by, reason, has_room).await;
         }
     }
 
@@ -161,6 +161,7 @@ async fn keep_superseded(
     stores: Arc<dyn Stores>,
     by: SupersededBy,
     reason: String,
+    has_room: bool,
 ) -> Result<Arc<dyn Stores>, StartError> {
     // Replaced nodes could elect a leader among themselves, so this one must not run. The note stays for the next start.
     if by != SupersededBy::Gossip {
@@ -168,12 +169,20 @@ async fn keep_superseded(
         return Err(StartError::Replaced { reason });
     }
 
-    tracing::warn!(
-        target: "casty::node::opening",
-        reason = %line(&reason),
-        "this node was superseded, but continues with its files, because the cluster may need them; if nodes have started \
-         without their data directories, stop all nodes, and then start them with their directories"
-    );
+    if has_room {
+        tracing::warn!(
+            target: "casty::node::opening",
+            reason = %line(&reason),
+            "this node was superseded, but continues with its files, because the cluster may need them; if nodes have started \
+             without their data directories, stop all nodes, and then start them with their directories"
+        );
+    } else {
+        // The cluster may be well, so nobody should stop it.
+        tracing::warn!(
+            target: "casty::node::opening",
+            "this node was superseded, but its disk has no space to keep its files beside a new copy; enlarge the disk"
+        );
+    }
     folder.forget_superseded().await?;
     Ok(stores)
 }

@@ -156,5 +156,5 @@ fn remedy_for_damage(file: &std::path::Path) -> &'static str {
         return "use another backup, or another copy of this one";
     }
     "the node repairs itself at its next start if the other nodes can do without it; otherwise, if they have all data, move its \
-     folder away and start it as a new node, or else restore a backup"
+     folder away and start it as a new node, or else restore a backup; to recover the cluster from its folders, leave this one out"
 }
