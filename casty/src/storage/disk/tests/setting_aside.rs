@@ -8,7 +8,8 @@ use bytes::Bytes;
 use super::identity;
 use crate::base::{Level, NodeKey};
 use crate::storage::{
-    DataFolder, DiskSettings, FolderMember, Identity, MemoryBudget, OfflineFile, StoreError, Stores, durably,
+    DataFolder, DiskSettings, FolderMember, Identity, MemoryBudget, OfflineFile, StoreError, Stores, SupersededBy,
+    durably,
 };
 
 const OLD: NodeKey = NodeKey(7);
@@ -139,4 +140,16 @@ async fn the_writer_of_a_closed_simulated_store_leaves_the_next_file_alone() {
     store_record(&folder, "new").await;
 
     assert_eq!(disk.alarm(), None);
+}
+
+#[test]
+fn the_note_of_a_removal_keeps_its_format() {
+    const NOTE: &str = include_str!("../../../../../tests/fixtures/level-6/superseded");
+    const INCARNATION: u64 = 1_799_565_787_000;
+    let path = tempfile::tempdir().unwrap();
+    let folder = folder_of(path.path(), identity());
+
+    folder.note_superseded(INCARNATION, SupersededBy::Removal).unwrap();
+    assert_eq!(fs::read_to_string(path.path().join("superseded")).unwrap(), NOTE);
+    assert_eq!(folder.superseded(), Some((INCARNATION, SupersededBy::Removal)));
 }
