@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
+use casty::cluster::{Client, ClientConfig, Tls};
 use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
 use casty_tests::cluster::{DEADLINE, config, eventually, ready};
@@ -29,6 +30,8 @@ const RENDERED_BYTES: usize = 6 * TEXT_BYTES;
 /// A session takes a hundred times as much memory as casty can see.
 const BUFFER_BYTES: usize = 200_000;
 const SESSIONS: usize = 2_500;
+
+const REPLY_BYTES: usize = 1 << 20;
 
 const STEP: &str = "CASTY_TEST_STEP";
 const DIRECTORY: &str = "CASTY_TEST_DIRECTORY";
@@ -75,6 +78,24 @@ impl Session {
     }
 }
 
+#[persistent(printed)]
+struct Report {
+    printed: u64,
+}
+
+#[actor(name = "memory_limit.Report")]
+impl Report {
+    fn new(_: EntityId) -> Self {
+        Self { printed: 0 }
+    }
+
+    #[message]
+    fn print(&mut self) -> String {
+        self.printed += 1;
+        "x".repeat(REPLY_BYTES)
+    }
+}
+
 async fn run_step(step: &str, directory: &Path) -> Output {
     let mut program = Command::new(env::current_exe().unwrap());
     program.args(["--exact", "memory_limit::a_step_in_a_limited_process", "--nocapture"]);
@@ -113,6 +134,14 @@ async fn the_status_names_kept_entities_with_unstored_buffers_before_the_memory_
     assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
 }
 
+#[tokio::test]
+async fn a_node_stays_within_its_limit_although_it_records_large_replies_to_writes() {
+    let _alone = alone().await;
+    let directory = tempfile::tempdir().unwrap();
+    let output = run_step("print reports", directory.path()).await;
+    assert!(String::from_utf8_lossy(&output.stdout).contains("1 passed"), "{output:?}");
+}
+
 fn set_limit(bytes: u64) {
     setrlimit(Resource::Data, Rlimit { current: Some(bytes), maximum: Some(bytes) }).unwrap();
 }
@@ -129,6 +158,7 @@ fn a_step_in_a_limited_process() {
     match step.as_str() {
         "lower the limit" => runtime.block_on(fill_a_lowered_limit(&directory)),
         "keep sessions" => runtime.block_on(keep_sessions(&directory)),
+        "print reports" => runtime.block_on(print_reports(&directory)),
         _ => runtime.block_on(call_all_documents(&step, &directory)),
     }
 }
@@ -179,6 +209,23 @@ async fn keep_sessions(directory: &str) {
         kept += 20;
     }
     finding_about(&node, Status::Degraded, FindingKind::EntitiesOverBudget, &["192 MiB", "`session`"]).await;
+    node.shutdown().await;
+}
+
+async fn print_reports(directory: &str) {
+    let node = start_with_defaults(directory).await;
+    let own = node.entities::<Report>("report").start().await.unwrap();
+    let settings = ClientConfig::new([node.address()]).tls(Tls::insecure()).ask_timeout(3 * DEADLINE);
+    let client = Client::connect(settings).await.unwrap();
+    let remote = client.entities::<Report>("report").await.unwrap();
+
+    // The client's first writes teach the node the size of their replies.
+    for (reports, writes, callers) in [(&own, 200, 8), (&remote, 8, 8), (&remote, 200, 200)] {
+        let all = stream::iter(0..writes).map(|number| reports.entity(number.to_string()));
+        let print = async |report: EntityRef<Report>| assert_eq!(report.print().await.unwrap().len(), REPLY_BYTES);
+        all.for_each_concurrent(callers, print).await;
+    }
+    client.shutdown().await;
     node.shutdown().await;
 }
 

@@ -360,10 +360,15 @@ impl Router {
                         self.busy.notify_one();
                     }
                     RouterMessage::Answer { session, counter, sequence, outcome } => {
-                        if from != self.me && needs_confirmation(&outcome) {
+                        let is_large = needs_confirmation(&outcome);
+                        let is_large_record = is_large && queue.is_write(session, sequence);
+                        if is_large && from != self.me {
                             arrived.push((session, sequence));
                         }
                         queue.answer(session, counter, sequence, outcome, now, &mut finished);
+                        if is_large_record {
+                            queue.send_floor(from, session, &self.sender);
+                        }
                     }
                     RouterMessage::Reopen { session, counter } => {
                         queue.session_closed(session, counter, now, &mut finished)

@@ -180,6 +180,10 @@ impl Session {
         self.get(sequence).is_some_and(|pending| pending.reply.is_some())
     }
 
+    pub(super) fn is_write(&self, sequence: u64) -> bool {
+        self.get(sequence).is_some_and(|pending| pending.access == Access::Write)
+    }
+
     /// Returns the place of a sequence in the slots.
     fn slot(&self, sequence: u64) -> Option<usize> {
         usize::try_from(sequence.checked_sub(self.floor)?).ok()

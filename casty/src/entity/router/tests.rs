@@ -8,7 +8,7 @@ use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
 use crate::base::RequestId;
 use crate::entity::protocol::{
-    ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, Request, confirm_replies, decode_to_region,
+    ARRIVED, Call, FLOOR, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, Request, confirm_replies, decode_to_region,
 };
 use crate::ledger::Refusal;
 use crate::net::wire::Kind;
@@ -30,6 +30,7 @@ impl FrameTransport for SentRequests {
             Call::Request(Request { offers_witness: true, .. }) => self.2.lock().push("read with witness"),
             Call::Request(Request { access: Access::Read, .. }) => self.2.lock().push("read"),
             Call::Skip { sequence } if counter == ARRIVED && sequence != NO_REQUEST => self.2.lock().push("arrived"),
+            Call::Skip { sequence: 1 } if counter == FLOOR => self.2.lock().push("floor 1"),
             _ => {}
         }
         if let Call::Request(Request { sequence, .. }) = what {
@@ -246,6 +247,25 @@ async fn a_session_that_begins_again_repeats_no_id() {
     test.ask();
     let (next, next_counter) = test.last_sent();
     assert!(next.session == session && next.sequence > sequence && next_counter > counter);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_large_reply_to_a_write_is_followed_by_the_floor() {
+    let sends_floor = |access, bytes| {
+        let test = TestRouter::new();
+        test.leads(1, true);
+        test.call(access);
+        let (RequestId { session, sequence }, counter) = test.last_sent();
+        test.ask();
+
+        let outcome = Outcome::Value(vec![0; bytes].into());
+        test.router.receive(NodeKey(1), GROUP, vec![RouterMessage::Answer { session, counter, sequence, outcome }]);
+        test.nodes.2.lock().contains(&"floor 1")
+    };
+
+    assert!(sends_floor(Access::Write, LARGE_REPLY_BYTES));
+    assert!(!sends_floor(Access::Write, LARGE_REPLY_BYTES - 1));
+    assert!(!sends_floor(Access::Read, LARGE_REPLY_BYTES));
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use super::indexes::CompleteIndexes;
 use super::mirrors::Mirrors;
 use super::{GroupState, SessionTable, dedup};
 use crate::base::{BUCKETS, BoxError};
-use crate::codec::own::encode;
+use crate::codec::own::{encode, encode_into};
 use crate::codec::{decode, decode_prefix};
 use crate::storage::StagedRows;
 
@@ -43,7 +43,9 @@ pub(super) fn encode_head(state: &GroupState, applied: u64) -> Result<Bytes, Box
 
 /// Encodes such a head with other mirrors.
 pub(super) fn encode_head_with(state: &GroupState, applied: u64, mirrors: &Mirrors) -> Result<Bytes, BoxError> {
-    let mut head = encode(&Head { applied, sessions: state.sessions.to_parts() })?;
+    // The recorded replies may take megabytes, and a buffer that doubles would need three times as much.
+    let mut head = Vec::with_capacity(state.sessions.bytes());
+    encode_into(&Head { applied, sessions: state.sessions.to_parts() }, &mut head)?;
     let handled = (!state.handled.is_empty()).then(|| encode(&state.handled)).transpose()?;
     let complete = (!state.complete.is_empty()).then(|| encode(&state.complete)).transpose()?;
     let end = (state.end < BUCKETS).then(|| vec![state.end]);
@@ -59,6 +61,7 @@ pub(super) fn encode_head_with(state: &GroupState, applied: u64, mirrors: &Mirro
     ];
     for (kind, section) in sections {
         let Some(section) = section else { continue };
+        head.reserve_exact(size_of::<u8>() + size_of::<u32>() + section.len());
         head.push(kind);
         head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
     }

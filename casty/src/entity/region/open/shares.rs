@@ -12,8 +12,8 @@ pub(super) const SESSIONS_MAX: usize = 65_536;
 /// The bytes of recorded replies with which a group is full.
 const SESSION_BYTES_MAX: u64 = 256 << 20;
 
-/// That bound is at most this part of the memory limit of the process.
-const SESSIONS_SHARE: u64 = 4;
+/// That bound is at most this part of the memory limit of the process. A checkpoint copies the replies several times.
+const SESSIONS_SHARE: u64 = 16;
 
 /// A full group exceeds its limits by this part, for origins that have less than an equal share.
 const RESERVE_PART: u64 = 2;
@@ -135,7 +135,7 @@ mod tests {
     fn a_small_process_has_room_for_fewer_bytes_but_as_many_sessions() {
         let room = SessionRoom::within(256 << 20);
         let is_full = |sessions, mebibytes| room.is_full(origin(0, sessions, mebibytes).1);
-        assert_eq!([is_full(SESSIONS_MAX - 1, 63), is_full(SESSIONS_MAX, 0), is_full(1, 64)], [false, true, true]);
-        assert_eq!(room.evictions(vec![origin(1, 1, 2), origin(2, 1, 3)]), [NodeKey(2)]);
+        assert_eq!([is_full(SESSIONS_MAX - 1, 15), is_full(SESSIONS_MAX, 0), is_full(1, 16)], [false, true, true]);
+        assert_eq!(room.evictions(vec![origin(1, 1, 0), origin(2, 1, 1)]), [NodeKey(2)]);
     }
 }

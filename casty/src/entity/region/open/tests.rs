@@ -13,7 +13,7 @@ use super::*;
 use crate::actor::Access;
 use crate::base::{Buckets, GroupId, Lineage, RequestId, SessionId, bucket_of};
 use crate::cell::{Cause, CellHandle, Reply, Write};
-use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
+use crate::entity::protocol::{ARRIVED, Call, FLOOR, RegionMessage, Request, RouterMessage};
 use crate::entity::table::{GroupState, Row, SharedState};
 use crate::entity::{Acknowledge, EntityBudget, EntityMemory, EntityTypes, LiveEntities, Replies};
 use crate::ledger::{Operation, Space};
@@ -677,6 +677,35 @@ fn an_origin_is_refused_before_its_expiry_is_applied() {
 }
 
 #[test]
+fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the_session_goes_on() {
+    let replies = Arc::new(Replies::default());
+    replies.set_memory_limit(4 << 20);
+    let mut test =
+        Test::with_replies(Kind::Plain, Buckets::ALL, Arc::new(EntityMemory::new(EntityBudget::unlimited())), replies);
+    test.core.starts.node.types().level().store(2, std::sync::atomic::Ordering::Relaxed);
+    test.request();
+    test.request();
+    test.load();
+
+    let write = Some(Write { version: 1, change: None, operations: Vec::new() });
+    let reply = Reply::Value(vec![0; 64 << 10]);
+    let cause = Cause::Request(id(0));
+    let handled = Handled { cause, write, reply, sends: Vec::new(), is_guarded: false, is_repeatable: true };
+    test.report(1, Report::Handled(handled));
+    let mut table = test.core.starts.opening.table.clone();
+    crate::raft::Machine::apply(&mut table, 1, &test.proposed.as_mut().unwrap().command()).unwrap();
+    assert_eq!(test.commit(), ["0"]);
+
+    let ended = [0, 1].map(|floor| {
+        test.now += Duration::from_millis(1);
+        test.frame(FLOOR, Call::Skip { sequence: floor });
+        test.ready.ended_sessions.clone()
+    });
+    assert_eq!(ended, [vec![], vec![id(0)]]);
+    assert_eq!(test.open_requests(), 1);
+}
+
+#[test]
 fn a_large_request_without_room_is_asked_for_again_when_an_earlier_one_is_answered() {
     let replies = Arc::new(Replies::default());
     replies.set_memory_limit(32 << 20);
@@ -703,6 +732,22 @@ fn a_large_request_without_room_is_asked_for_again_when_an_earlier_one_is_answer
     send(&mut test, 2, 1, 1 << 20);
     send(&mut test, 2, 2, 8);
     assert_eq!(test.calls(1), "0 1 2");
+}
+
+#[test]
+fn a_burst_of_writes_runs_only_as_far_as_their_large_replies_have_room() {
+    let replies = Arc::new(Replies::default());
+    replies.set_memory_limit(256 << 20);
+    replies.learn((SESSION.entity_type, 1), 2 << 20);
+    drop(replies.charge(ROUTER, 2 << 20));
+    let mut test =
+        Test::with_replies(Kind::Plain, Buckets::ALL, Arc::new(EntityMemory::new(EntityBudget::unlimited())), replies);
+
+    for _ in 0..10 {
+        test.request();
+    }
+    test.load();
+    assert_eq!(test.calls(1), "0 1 2 3");
 }
 
 #[test]
