@@ -615,7 +615,7 @@ fn a_session_ends_when_its_router_has_dropped_it_and_no_request_runs() {
         report_in_use(&mut test, counter, epoch, &[]);
         assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "{why}");
     }
-    test.frame(6, Call::Open { leader: LEADER, epoch: 1, first: 1, fresh: 1 });
+    test.frame(6, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 1 });
     report_in_use(&mut test, 5, 1, &[]);
     assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "the opening is later than the report");
     report_in_use(&mut test, 7, 1, &[]);
