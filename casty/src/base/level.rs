@@ -186,6 +186,9 @@ impl Level {
     /// The level from which a repair that a wrong clock has dated far ahead doesn't count against the weekly limit.
     pub(crate) const MISDATED_REPAIRS: u16 = 6;
 
+    /// The level from which a log entry may drop large replies that have arrived.
+    pub(crate) const DROPPED_REPLIES: u16 = 6;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

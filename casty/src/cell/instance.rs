@@ -19,6 +19,10 @@ use crate::codec::EncodeError;
 use crate::ledger::{Guard, Ledger};
 use crate::state::{Declared, Emitted, IndexValues, RawMap, Saver};
 
+/// Creates an instance from the entity's ledger, the route to the entity and the actor system of the node.
+pub(super) type CreateInstance<'a> =
+    &'a mut dyn FnMut(Ledger, Arc<dyn ByteTarget>, ActorSystem) -> Result<Box<dyn AnyInstance>, BoxError>;
+
 /// A message in the mailbox of a cell.
 pub(super) struct Item<A: Registered> {
     pub(super) request: RequestId,

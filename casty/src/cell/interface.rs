@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
 use super::{HandlerGate, HungHandlers, Progress};
 use crate::actor::scope::Held;
@@ -111,6 +112,11 @@ pub(crate) trait Host: GroupView + 'static {
     /// Returns whether a record may delete its entity.
     fn may_delete(&self) -> bool {
         false
+    }
+
+    /// Returns what a write has to wait for before its handler runs, if large replies are not committed yet.
+    fn room_for_write(&self) -> Option<BoxFuture<'_, ()>> {
+        None
     }
 
     /// Returns the gate that each handler has to pass.

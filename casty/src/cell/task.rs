@@ -17,7 +17,7 @@ use super::access::{check_read, check_transient};
 use super::deep::WithStack;
 use super::hung::watched;
 use super::inbox::Shared;
-use super::instance::{AnyInstance, Guarded, Next};
+use super::instance::{AnyInstance, CreateInstance, Guarded, Next};
 use super::last_sends::warn_of_loss;
 use super::may_block::CellFuture;
 use super::observed::observed;
@@ -30,7 +30,7 @@ use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::system::stop_queue::STOP_MAX;
-use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
+use crate::actor::{Access, DeadReason, Failure, Measured};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::own::encode;
 use crate::ledger::{
@@ -82,10 +82,6 @@ pub(super) struct CellTask {
     /// When a cell that has to finish leaves the rest of its mailbox.
     finish_at: Option<Instant>,
 }
-
-/// Creates an instance from the entity's ledger, the route to the entity and the actor system of the node.
-pub(super) type CreateInstance<'a> =
-    &'a mut dyn FnMut(Ledger, Arc<dyn ByteTarget>, ActorSystem) -> Result<Box<dyn AnyInstance>, BoxError>;
 
 impl CellTask {
     /// Creates an instance with its stored state, and spawns the task that runs it.
@@ -326,6 +322,11 @@ impl CellTask {
             let began = Instant::now();
             self.shared.may_block.begin(&self.scope, Some((id, message))).await;
             waited = began.elapsed().max(waited);
+        }
+        if access == Access::Write
+            && let Some(room) = self.host.room_for_write()
+        {
+            room.await;
         }
         let is_tick = cause == Cause::Timer;
         if !is_tick {

@@ -21,11 +21,11 @@ pub(crate) const LARGE_REPLY_BYTES: usize = 16 << 10;
 /// No opening of a session has this counter. Older releases therefore ignore the confirmation, and they never send it.
 pub(crate) const ARRIVED: u64 = 0;
 
-/// The counter of a [`Call::Skip`] whose sequence is the floor of its session. A router sends it after a large reply to a write, so
-/// that the group can drop that reply before the session continues.
+/// The counter of a [`Call::Skip`] that says that a write has ended with its large reply, so that the group can drop that reply.
+/// [`ARRIVED`] doesn't say that, because the caller of a withdrawn request still waits.
 ///
 /// No opening has this counter either, so releases before 0.1.6 ignore the frame.
-pub(crate) const FLOOR: u64 = u64::MAX;
+pub(crate) const RECEIVED: u64 = u64::MAX;
 
 /// The sequence of a [`Call::Skip`] that announces confirmations: from now on, the router confirms each large reply.
 /// The counter is [`ARRIVED`]. No request has this sequence.

@@ -10,13 +10,14 @@ use std::time::Duration;
 use casty::cluster::{Client, ClientConfig, Tls};
 use casty::monitor::{FindingKind, Status};
 use casty::prelude::*;
-use casty_tests::cluster::{DEADLINE, config, eventually, ready};
+use casty_tests::cluster::{DEADLINE, NEWEST_LEVEL, config, eventually, ready};
 use casty_tests::health::finding_about;
 use futures_util::{StreamExt, stream};
 use metrics_util::debugging::{DebugValue, DebuggingRecorder, Snapshotter};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::process::Command;
 use tokio::runtime::Builder;
+use tokio::sync::Mutex;
 
 use super::alone;
 
@@ -32,6 +33,10 @@ const BUFFER_BYTES: usize = 200_000;
 const SESSIONS: usize = 2_500;
 
 const REPLY_BYTES: usize = 1 << 20;
+const REPORTS: usize = 250;
+
+/// Locked while the reports are printed.
+static PRINTING: Mutex<()> = Mutex::const_new(());
 
 const STEP: &str = "CASTY_TEST_STEP";
 const DIRECTORY: &str = "CASTY_TEST_DIRECTORY";
@@ -93,6 +98,11 @@ impl Report {
     fn print(&mut self) -> String {
         self.printed += 1;
         "x".repeat(REPLY_BYTES)
+    }
+
+    #[message]
+    async fn wait(&self) {
+        drop(PRINTING.lock().await);
     }
 }
 
@@ -214,16 +224,23 @@ async fn keep_sessions(directory: &str) {
 
 async fn print_reports(directory: &str) {
     let node = start_with_defaults(directory).await;
-    let own = node.entities::<Report>("report").start().await.unwrap();
-    let settings = ClientConfig::new([node.address()]).tls(Tls::insecure()).ask_timeout(3 * DEADLINE);
+    eventually(DEADLINE, "the level has risen", || node.level() == NEWEST_LEVEL).await;
+    let own = node.entities::<Report>("report").shards(1).start().await.unwrap();
+    let settings = ClientConfig::new([node.address()]).tls(Tls::insecure());
     let client = Client::connect(settings).await.unwrap();
     let remote = client.entities::<Report>("report").await.unwrap();
 
-    // The client's first writes teach the node the size of their replies.
-    for (reports, writes, callers) in [(&own, 200, 8), (&remote, 8, 8), (&remote, 200, 200)] {
-        let all = stream::iter(0..writes).map(|number| reports.entity(number.to_string()));
-        let print = async |report: EntityRef<Report>| assert_eq!(report.print().await.unwrap().len(), REPLY_BYTES);
-        all.for_each_concurrent(callers, print).await;
+    for reports in [remote, own] {
+        // A slow call in the same shard keeps the session open, and its floor below all the writes.
+        let printing = PRINTING.lock().await;
+        let slow = async { reports.entity("slow").wait().timeout(3 * DEADLINE).await.unwrap() };
+        let burst = async {
+            let all = stream::iter(0..REPORTS).map(|number| reports.entity(number.to_string()));
+            let print = async |report: EntityRef<Report>| report.print().timeout(3 * DEADLINE).await.unwrap().len();
+            all.for_each_concurrent(None, async |report| assert_eq!(print(report).await, REPLY_BYTES)).await;
+            drop(printing);
+        };
+        tokio::join!(biased; slow, burst);
     }
     client.shutdown().await;
     node.shutdown().await;

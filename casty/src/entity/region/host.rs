@@ -4,8 +4,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tracing::Span;
 
+use super::commit_backlog::large_record_bytes;
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
 use crate::actor::HandlerTime;
@@ -294,7 +297,12 @@ impl GroupView for CellHost {
 impl Host for CellHost {
     fn report(&self, report: Report) {
         let (report, charge) = self.region.replies.record(report);
-        self.region.add(|events| events.inputs.push((self.epoch, Input::Cell(self.key, report, charge))));
+        self.region.add(|events| {
+            if let Some(bytes) = large_record_bytes(&report) {
+                self.region.backlog.add(bytes);
+            }
+            events.inputs.push((self.epoch, Input::Cell(self.key, report, charge)));
+        });
         self.has_news.store(true, Ordering::Relaxed);
     }
 
@@ -310,6 +318,16 @@ impl Host for CellHost {
 
     fn has_room(&self, request: RequestId) -> bool {
         !self.region.replies.is_full(request.session.origin)
+    }
+
+    fn room_for_write(&self) -> Option<BoxFuture<'_, ()>> {
+        if self.region.backlog.is_empty() {
+            return None;
+        }
+
+        // The backlog may be this cell's own reports.
+        self.flush();
+        Some(self.region.backlog.room(self.region.replies.memory_limit()).boxed())
     }
 
     fn is_writable(&self) -> bool {

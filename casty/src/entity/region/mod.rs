@@ -8,6 +8,7 @@
 //! [`Region`] queues events. Its [task](task) passes them to [the core](open), which has no I/O, and does what the core returns.
 
 mod budget;
+mod commit_backlog;
 mod derived_budget;
 mod drain;
 mod expiry;
@@ -38,6 +39,7 @@ use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 pub(crate) use self::budget::EntityBudget;
+use self::commit_backlog::CommitBacklog;
 pub(crate) use self::drain::Drain;
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
@@ -105,6 +107,8 @@ pub(crate) struct Region {
     /// A copy of the table's [`loss_term`](SharedState::loss_term) while the region is open, which handlers read without a lock.
     loss_term: AtomicU64,
     gate: HandlerGate,
+    /// Only changed while `events` is locked.
+    backlog: CommitBacklog,
     /// Locked by a [`Drain`].
     draining: Arc<tokio::sync::Mutex<()>>,
     /// Locked while a drain begins.
@@ -248,6 +252,7 @@ impl Region {
             unstarted: unstarted::Unstarted::default(),
             loss_term: AtomicU64::new(0),
             gate: HandlerGate::default(),
+            backlog: CommitBacklog::default(),
             draining: Arc::default(),
             winding_down: Default::default(),
             events: Mutex::default(),

@@ -175,12 +175,12 @@ impl Replies {
         self.may_be_full.load(Ordering::Relaxed) && self.state.lock().is_full(receiver)
     }
 
-    /// Returns whether a request has to wait before its handler runs. If it `reserves` room, as it must behind other
-    /// requests, a request for a large reply always waits.
-    pub(super) fn has_to_wait(&self, receiver: NodeKey, message: MessageType, reserves: bool) -> bool {
+    /// Returns whether a request has to wait before its handler runs. If other requests of the receiver are already
+    /// waiting (`behind`), all of its requests for large replies wait.
+    pub(super) fn has_to_wait(&self, receiver: NodeKey, message: MessageType, behind: bool) -> bool {
         let state = self.state.lock();
         match state.sizes.contains_key(&message) && !self.is_own_origin(receiver) {
-            true => reserves || state.bytes_of(receiver) >= WAITING_BYTES_MAX || state.is_crowded_for(receiver, 0),
+            true => behind || state.bytes_of(receiver) >= WAITING_BYTES_MAX || state.is_crowded_for(receiver, 0),
             false => state.is_full(receiver),
         }
     }

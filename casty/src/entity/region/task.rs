@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinSet, yield_now};
 use tokio::time::{Instant, sleep};
 
+use super::commit_backlog::large_record_bytes;
 use super::expiry::Expiry;
 use super::gathering::Gathering;
 use super::host::{OnNode, Table};
@@ -29,7 +30,8 @@ use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
 use crate::entity::table::{
-    BatchOutcome, RowName, SharedState, Step, encode_end_sessions, encode_expire, encode_loss, encode_split,
+    BatchOutcome, RowName, SharedState, Step, encode_drop_replies, encode_end_sessions, encode_expire, encode_loss,
+    encode_split,
 };
 use crate::entity::{Router, scan};
 use crate::ledger::Space;
@@ -155,6 +157,9 @@ impl Task {
             let (now, leads) = (Instant::now(), *leadership.borrow());
             self.follow(now, leads);
             self.turn(now, &mut events);
+            if !region.backlog.is_empty() {
+                self.count_backlog();
+            }
             if self.lingering.is_some() {
                 timer.yield_now().await;
             } else if let Some(until) = self.gathers_until.take() {
@@ -169,6 +174,19 @@ impl Task {
             }
         }
         self.close();
+    }
+
+    /// Lets the cells know how much still waits for a commit.
+    fn count_backlog(&self) {
+        let unproposed = self.open.as_ref().map_or(0, OpenRegion::unproposed_bytes);
+        let proposed = self.proposed.as_ref().map_or(0, Batch::bytes);
+
+        let events = self.region.events.lock();
+        let reported = events.inputs.iter().filter_map(|(_, input)| match input {
+            Input::Cell(_, report, _) => large_record_bytes(report),
+            _ => None,
+        });
+        self.region.backlog.set(reported.sum::<usize>() + unproposed + proposed);
     }
 
     /// Opens or closes the region when this node starts or stops leading the group.
@@ -489,6 +507,12 @@ impl Task {
             && let Some(open) = &self.open
         {
             let command = encode_end_sessions(&std::mem::take(&mut self.ready.ended_sessions));
+            self.parts.group.propose(open.leader(), command, Box::new(|_| {}));
+        }
+        if !self.ready.received_replies.is_empty()
+            && let Some(open) = &self.open
+        {
+            let command = encode_drop_replies(&std::mem::take(&mut self.ready.received_replies));
             self.parts.group.propose(open.leader(), command, Box::new(|_| {}));
         }
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));

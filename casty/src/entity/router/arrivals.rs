@@ -2,7 +2,7 @@
 
 use super::sender::{FrameSender, Way};
 use crate::base::{GroupId, NodeKey, SessionId};
-use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage};
+use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RECEIVED, RegionMessage};
 
 /// The confirmations that the regions of one group still have to get.
 #[derive(Default)]
@@ -43,6 +43,11 @@ pub(super) fn announce_confirmations(
     sender: &FrameSender,
 ) -> bool {
     to == sender.me || sender.send(to, way, confirmation(group, session, NO_REQUEST))
+}
+
+/// Tells a region that the group may drop its recorded reply to a write. If the frame is lost, the reply stays as long as a small one.
+pub(super) fn release_record(to: NodeKey, group: GroupId, session: SessionId, sequence: u64, sender: &FrameSender) {
+    sender.send(to, Way::Link, RegionMessage { group, session, counter: RECEIVED, what: Call::Skip { sequence } });
 }
 
 fn confirmation(group: GroupId, session: SessionId, sequence: u64) -> RegionMessage {

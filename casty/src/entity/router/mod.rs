@@ -23,7 +23,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use self::arrivals::needs_confirmation;
+use self::arrivals::{needs_confirmation, release_record};
 use self::calls::CountedCall;
 pub(crate) use self::calls::{CallCount, Calls, FailureKind, LOOK_UP_NAME, LOOK_UP_TAG};
 use self::client_calls::ClientCalls;
@@ -367,7 +367,7 @@ impl Router {
                         }
                         queue.answer(session, counter, sequence, outcome, now, &mut finished);
                         if is_large_record {
-                            queue.send_floor(from, session, &self.sender);
+                            release_record(from, group, session, sequence, &self.sender);
                         }
                     }
                     RouterMessage::Reopen { session, counter } => {

@@ -8,7 +8,7 @@ use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
 use crate::base::RequestId;
 use crate::entity::protocol::{
-    ARRIVED, Call, FLOOR, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, Request, confirm_replies, decode_to_region,
+    ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RECEIVED, Request, confirm_replies, decode_to_region,
 };
 use crate::ledger::Refusal;
 use crate::net::wire::Kind;
@@ -30,7 +30,7 @@ impl FrameTransport for SentRequests {
             Call::Request(Request { offers_witness: true, .. }) => self.2.lock().push("read with witness"),
             Call::Request(Request { access: Access::Read, .. }) => self.2.lock().push("read"),
             Call::Skip { sequence } if counter == ARRIVED && sequence != NO_REQUEST => self.2.lock().push("arrived"),
-            Call::Skip { sequence: 1 } if counter == FLOOR => self.2.lock().push("floor 1"),
+            Call::Skip { sequence: 0 } if counter == RECEIVED => self.2.lock().push("received"),
             _ => {}
         }
         if let Call::Request(Request { sequence, .. }) = what {
@@ -250,8 +250,8 @@ async fn a_session_that_begins_again_repeats_no_id() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_large_reply_to_a_write_is_followed_by_the_floor() {
-    let sends_floor = |access, bytes| {
+async fn only_a_large_reply_to_a_write_is_released() {
+    let is_released = |access, bytes| {
         let test = TestRouter::new();
         test.leads(1, true);
         test.call(access);
@@ -260,12 +260,12 @@ async fn only_a_large_reply_to_a_write_is_followed_by_the_floor() {
 
         let outcome = Outcome::Value(vec![0; bytes].into());
         test.router.receive(NodeKey(1), GROUP, vec![RouterMessage::Answer { session, counter, sequence, outcome }]);
-        test.nodes.2.lock().contains(&"floor 1")
+        test.nodes.2.lock().contains(&"received")
     };
 
-    assert!(sends_floor(Access::Write, LARGE_REPLY_BYTES));
-    assert!(!sends_floor(Access::Write, LARGE_REPLY_BYTES - 1));
-    assert!(!sends_floor(Access::Read, LARGE_REPLY_BYTES));
+    assert!(is_released(Access::Write, LARGE_REPLY_BYTES));
+    assert!(!is_released(Access::Write, LARGE_REPLY_BYTES - 1));
+    assert!(!is_released(Access::Read, LARGE_REPLY_BYTES));
 }
 
 #[tokio::test(start_paused = true)]

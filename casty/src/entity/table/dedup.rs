@@ -237,6 +237,17 @@ impl<R: Kept> SessionTable<R> {
     }
 }
 
+impl SessionTable {
+    /// Drops replies that their callers have received. A late copy of such a request still doesn't run, and nobody waits for its answer.
+    pub(crate) fn drop_replies(&mut self, requests: &[RequestId]) {
+        for &id in requests {
+            if self.recorded(id).is_some() {
+                self.record(id, 0, Recorded::Failed);
+            }
+        }
+    }
+}
+
 impl<R: Kept> Session<R> {
     /// Returns the sequence of the last recorded request.
     fn last(&self) -> u64 {
@@ -324,6 +335,18 @@ mod tests {
         assert_eq!(table.bytes(), cost(&value(0)));
         table.expire(NodeKey(1));
         assert_eq!((table.bytes(), table.len()), (0, 0));
+    }
+
+    #[test]
+    fn a_dropped_reply_frees_its_bytes_and_its_request_stays_answered() {
+        let mut table = SessionTable::default();
+        table.record(request(3), 0, value(3));
+        table.record(request(5), 0, value(5));
+        table.drop_replies(&[request(4), request(5)]);
+
+        assert_eq!([3, 4, 5].map(|sequence| table.admits(request(sequence))), [false, true, false]);
+        assert_eq!(table.recorded(request(3)), Some(&value(3)));
+        assert_eq!(table.bytes(), cost(&value(3)) + cost(&Recorded::Failed));
     }
 
     #[test]

@@ -44,8 +44,8 @@ pub(crate) use look::{Committed, MapEnds};
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
 pub(crate) use record::{
-    Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_end_sessions, encode_expire,
-    encode_loss, encode_mirror_step, encode_split, is_split,
+    Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_drop_replies,
+    encode_end_sessions, encode_expire, encode_loss, encode_mirror_step, encode_split, is_split,
 };
 pub use remains::RemainsKind;
 pub(crate) use remains::{Hits, Subject};

@@ -9,6 +9,7 @@
 //! 5 count request*                 sessions that have ended, each by its last recorded request
 //! 6 step                           a step of a mirror
 //! 7 term                           a loss of committed entries before this term
+//! 8 count request*                 recorded replies that have arrived
 //! ```
 //!
 //! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry,
@@ -85,6 +86,8 @@ pub(crate) enum Command<'a> {
     Mirror(Box<MirrorStep>),
     /// Says that the group may have lost committed entries before this term. Level 5.
     Loss(u64),
+    /// Drops the replies to these requests, which still count as answered. Level 6.
+    DropReplies(Vec<RequestId>),
 }
 
 const BATCH: u8 = 0;
@@ -96,6 +99,7 @@ const SPLIT: u8 = 4;
 const END_SESSIONS: u8 = 5;
 const MIRROR: u8 = 6;
 const LOSS: u8 = 7;
+const DROP_REPLIES: u8 = 8;
 
 /// The size of a small record or step, in bytes.
 const SMALL: usize = 48;
@@ -206,9 +210,18 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
 
 /// Encodes [`Command::EndSessions`].
 pub(crate) fn encode_end_sessions(last: &[RequestId]) -> Bytes {
-    let mut out = vec![END_SESSIONS];
+    encode_requests(END_SESSIONS, last)
+}
+
+/// Encodes [`Command::DropReplies`].
+pub(crate) fn encode_drop_replies(requests: &[RequestId]) -> Bytes {
+    encode_requests(DROP_REPLIES, requests)
+}
+
+fn encode_requests(kind: u8, requests: &[RequestId]) -> Bytes {
+    let mut out = vec![kind];
     // Requests have only numbers.
-    let _ = encode_into(&last, &mut out);
+    let _ = encode_into(&requests, &mut out);
     out.into()
 }
 
@@ -238,7 +251,7 @@ pub(crate) fn is_split(entry: &[u8]) -> bool {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(BATCH..=LOSS))
+    matches!(entry.first(), None | Some(BATCH..=DROP_REPLIES))
 }
 
 /// Decodes a log entry. The names and contents in its steps keep the whole entry in memory.
@@ -259,6 +272,7 @@ pub(crate) fn decode_command(bytes: &Bytes) -> Result<Command<'_>, DecodeError> 
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
         Some((&MIRROR, rest)) => Ok(Command::Mirror(decode(rest)?)),
         Some((&LOSS, rest)) => Ok(Command::Loss(decode(rest)?)),
+        Some((&DROP_REPLIES, rest)) => Ok(Command::DropReplies(decode(rest)?)),
         Some((&END_SESSIONS, rest)) => Ok(Command::EndSessions(decode(rest)?)),
         Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),

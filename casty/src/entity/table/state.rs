@@ -171,6 +171,10 @@ impl GroupState {
                 self.sessions.end(last);
                 Ok(Applied::default())
             }
+            Command::DropReplies(requests) => {
+                self.sessions.drop_replies(requests);
+                Ok(Applied::default())
+            }
             Command::Loss(term) => {
                 self.loss_term = self.loss_term.max(*term);
                 Ok(Applied::default())

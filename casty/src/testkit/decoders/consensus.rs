@@ -9,7 +9,8 @@ use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::mirrors::{Action, Cursor, MapsOfType, Mark, Marked, MirrorStep, RowRefusal, Settled, Shape};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
-    encode_batch_header, encode_end_sessions, encode_expire, encode_loss, encode_mirror_step, encode_split, is_known,
+    encode_batch_header, encode_drop_replies, encode_end_sessions, encode_expire, encode_loss, encode_mirror_step,
+    encode_split, is_known,
 };
 use crate::ledger::{Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name};
 use crate::raft::{Envelope, Machine};
@@ -100,6 +101,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
         Command::Expire(origin) => expire(*origin),
         Command::Mirror(step) => encode_mirror_step(step).into(),
         Command::Loss(term) => encode_loss(*term).into(),
+        Command::DropReplies(requests) => encode_drop_replies(requests).into(),
         Command::EndSessions(last) => encode_end_sessions(last).into(),
         Command::Split { first, creates } => encode_split(*first, *creates).into(),
     }
@@ -131,14 +133,17 @@ fn expire(origin: NodeKey) -> Vec<u8> {
     expire.unwrap_or_default()
 }
 
+const REQUEST: RequestId =
+    RequestId { session: SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 }, sequence: 12 };
+
 pub(super) fn all_log_entries() -> Vec<Vec<u8>> {
-    [log_entries(), vec![entry_of_data(), encode_loss(300).into()], entries_of_mirror()].concat()
+    let dropped = encode_drop_replies(&[REQUEST]).into();
+    [log_entries(), vec![entry_of_data(), encode_loss(300).into(), dropped], entries_of_mirror()].concat()
 }
 
 /// Returns entries that one table can apply in this order.
 fn log_entries() -> Vec<Vec<u8>> {
-    let last = RequestId { session: SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 }, sequence: 12 };
-    [entries(), splits(), vec![encode_end_sessions(&[last]).into()]].concat()
+    [entries(), splits(), vec![encode_end_sessions(&[REQUEST]).into()]].concat()
 }
 
 fn splits() -> Vec<Vec<u8>> {

@@ -6,7 +6,9 @@ use casty::cluster::{GroupId, Kind, Net};
 use casty::prelude::*;
 use casty_tests::bulk::*;
 use casty_tests::cluster::{Cluster, DEADLINE};
+use futures_util::StreamExt;
 use futures_util::future::join_all;
+use futures_util::stream::FuturesOrdered;
 
 use super::support::{CLIENT, client, gateway};
 
@@ -34,6 +36,48 @@ async fn small_calls_are_answered_while_many_large_replies_arrive() {
     assert_eq!(fetching.await.unwrap(), vec![Ok(REPLY_BYTES); REPLIES]);
     println!("{pings} small calls were answered during {REPLIES} large ones");
     assert_eq!(gateway(&cluster, &client), served_by, "the client kept its gateway");
+}
+
+#[persistent(issued)]
+struct Printer {
+    issued: u64,
+}
+
+#[actor(name = "clients.Printer")]
+impl Printer {
+    fn new(_: EntityId) -> Self {
+        Self { issued: 0 }
+    }
+
+    #[message]
+    fn issue(&mut self) -> (u64, String) {
+        self.issued += 1;
+        (self.issued, "x".repeat(1 << 20))
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_take_effect_once_through_a_failover_although_the_group_drops_their_large_replies() {
+    const PRINTERS: u64 = 24;
+    const ROUNDS: u64 = 4;
+    let mut cluster = Cluster::start_with(3, |config| config.groups(1)).await;
+    cluster.entities::<Printer>("printer").await;
+    let client = client(&cluster).await;
+    let printers = client.entities::<Printer>("printer").await.unwrap();
+
+    let issue = |call: u64| {
+        let printer = printers.entity((call % PRINTERS).to_string());
+        async move { printer.issue().timeout(3 * DEADLINE).await.map(|(number, _)| number) }
+    };
+    let mut replies: FuturesOrdered<_> = (0..PRINTERS * ROUNDS).map(issue).collect();
+    for call in 0..PRINTERS * ROUNDS {
+        // By now, the group has dropped replies of sessions that still have requests.
+        if call == 2 * PRINTERS {
+            let leader = cluster.leader_of(GroupId(1), 0).await;
+            cluster.crash(leader);
+        }
+        assert_eq!(replies.next().await, Some(Ok(call / PRINTERS + 1)), "call {call}");
+    }
 }
 
 /// Longer than a group may be without a leader.

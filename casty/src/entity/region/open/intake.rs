@@ -105,16 +105,6 @@ impl Intake {
             Verdict::Run => {}
             other => return other,
         }
-        self.raise_floor(floor);
-        if self.pending.get(sequence).is_some() || self.replies.contains_key(&sequence) {
-            return Verdict::Join;
-        }
-        if sequence < self.fresh { Verdict::Recall } else { Verdict::Run }
-    }
-
-    /// Records that the router asks for no answer below this sequence any more.
-    #[inline]
-    pub(super) fn raise_floor(&mut self, floor: u64) {
         self.floor = self.floor.max(floor);
         if !self.doubtful.is_empty() {
             self.doubtful = self.doubtful.split_off(&self.floor);
@@ -122,6 +112,10 @@ impl Intake {
         if !self.replies.is_empty() {
             self.replies = self.replies.split_off(&self.floor);
         }
+        if self.pending.get(sequence).is_some() || self.replies.contains_key(&sequence) {
+            return Verdict::Join;
+        }
+        if sequence < self.fresh { Verdict::Recall } else { Verdict::Run }
     }
 
     /// Handles a skip. [`Verdict::Run`] means that the cursor has passed it.

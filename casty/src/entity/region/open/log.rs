@@ -16,6 +16,9 @@ use crate::raft::COMMAND_BYTES_MAX;
 /// A batch of at least this many bytes takes no more records.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
+/// That bound is at most this part of the memory limit. Each copy of a batch can leave free memory in the arena of another thread.
+const BATCH_SHARE: u64 = 256;
+
 /// The largest record that shares a log entry with others, in bytes.
 const RECORD_BYTES_MAX: usize = EFFECT_BYTES_MAX + HEADERS_BYTES_MAX;
 
@@ -44,6 +47,8 @@ pub(super) struct Log {
     committed: u64,
     /// The capacity of a new batch: a little more than the size of the last one.
     usual_bytes: usize,
+    /// The size from which a new batch is full.
+    batch_bytes_max: usize,
     /// The empty list of a committed batch, for the next one.
     spare: Vec<Completion>,
     /// The number of the last row that was put.
@@ -57,6 +62,7 @@ pub(crate) struct Batch {
     /// The first batch after the region has opened is number 1.
     number: u64,
     bytes: Vec<u8>,
+    bytes_max: usize,
     /// The encoded steps.
     steps: Vec<u8>,
     command: Option<Bytes>,
@@ -67,7 +73,16 @@ pub(crate) struct Batch {
 impl Log {
     /// Creates a log whose rows get the numbers after this one.
     pub(super) fn after(number: Number) -> Self {
-        Self { number, ..Self::default() }
+        Self { number, batch_bytes_max: BATCH_BYTES_MAX, ..Self::default() }
+    }
+
+    pub(super) fn set_memory_limit(&mut self, limit: u64) {
+        self.batch_bytes_max = (limit / BATCH_SHARE).min(BATCH_BYTES_MAX as u64) as usize;
+    }
+
+    /// Returns the size of all its batches.
+    pub(super) fn bytes(&self) -> usize {
+        self.batches.iter().map(Batch::bytes).sum()
     }
 
     /// Returns the count in the last number.
@@ -149,7 +164,8 @@ impl Log {
 
     fn new_batch(&mut self) -> Batch {
         let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
-        let mut batch = Batch { number: self.begun + 1, bytes, steps: Vec::new(), command: None, completions };
+        let (number, bytes_max) = (self.begun + 1, self.batch_bytes_max);
+        let mut batch = Batch { number, bytes, bytes_max, steps: Vec::new(), command: None, completions };
         encode_batch_header(&mut batch.bytes);
         batch
     }
@@ -216,7 +232,12 @@ impl Log {
 
 impl Batch {
     fn has_room(&self) -> bool {
-        self.bytes.len() + self.steps.len() < BATCH_BYTES_MAX
+        self.bytes.len() + self.steps.len() < self.bytes_max
+    }
+
+    /// Returns the size of the log entry.
+    pub(crate) fn bytes(&self) -> usize {
+        self.command.as_ref().map_or(self.bytes.len() + self.steps.len(), Bytes::len)
     }
 
     fn push(&mut self, change: &Change<'_>, completion: Completion, max: usize) -> Result<(), EncodeError> {

@@ -165,6 +165,11 @@ impl OpenRegion {
         self.sessions.is_crowded()
     }
 
+    /// Returns the size of the batches that are not proposed yet.
+    pub(super) fn unproposed_bytes(&self) -> usize {
+        self.log.bytes()
+    }
+
     /// Returns the origins that should expire early. `absence` says how long an origin has belonged to no live node.
     pub(super) fn origins_to_evict(
         &self,
@@ -245,7 +250,9 @@ impl OpenRegion {
     pub(super) fn end_turn(&mut self, now: Instant, ready: &mut Ready) {
         if self.sessions.is_sweep_due(now) {
             ready.ended_sessions = self.sessions.sweep(now, self.starts.node.types());
+            self.log.set_memory_limit(self.starts.opening.replies.memory_limit());
         }
+        self.sessions.take_received(&mut ready.received_replies);
         for accepted in self.sessions.admit(self.starts.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
         }

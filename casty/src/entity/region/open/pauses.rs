@@ -5,10 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use super::Outbox;
 use super::intake::Intake;
@@ -17,16 +15,16 @@ use crate::entity::protocol::RouterMessage;
 use crate::entity::region::replies::Replies;
 use crate::entity::region::requests::RequestCharge;
 
-/// How long a reservation lasts after its first sweep. Its request may never come again.
-const RESERVED_FOR: Duration = Duration::from_millis(750);
+/// The number of sweeps after which a reservation ends, because its request may never come again.
+const RESERVED_SWEEPS: u8 = 4;
 
 pub(super) struct SessionPauses {
     node: Arc<Replies>,
     has_room: Weak<Notify>,
     /// The sessions in the order of their pauses, each with the size of its request.
     paused: Vec<(SessionId, usize)>,
-    /// The room for the requests that are sent again, and when it ends.
-    reserved: BTreeMap<SessionId, (RequestCharge, Option<Instant>)>,
+    /// The room for the requests that are sent again, and the sweeps that it still lasts.
+    reserved: BTreeMap<SessionId, (RequestCharge, u8)>,
 }
 
 impl SessionPauses {
@@ -59,14 +57,17 @@ impl SessionPauses {
             let admitted = self.node.requests.admit((session.origin, bytes), self.node.memory_limit(), &self.has_room);
             let Some(charge) = admitted else { return true };
 
-            self.reserved.insert(session, (charge, None));
+            self.reserved.insert(session, (charge, RESERVED_SWEEPS));
             out.entry(intake.peer).or_default().push(RouterMessage::Reopen { session, counter: intake.counter() });
             false
         });
     }
 
     /// Ends the reservations that were not used.
-    pub(super) fn sweep(&mut self, now: Instant) {
-        self.reserved.retain(|_, (_, end)| now < *end.get_or_insert(now + RESERVED_FOR));
+    pub(super) fn sweep(&mut self) {
+        self.reserved.retain(|_, (_, sweeps)| {
+            *sweeps -= 1;
+            *sweeps > 0
+        });
     }
 }

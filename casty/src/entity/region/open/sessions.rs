@@ -18,7 +18,7 @@ use crate::actor::Access;
 use crate::base::{Buckets, GroupId, Level, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::{
-    ARRIVED, Call, FLOOR, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage, RouterMessage,
+    ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RECEIVED, RegionMessage, RouterMessage,
 };
 use crate::entity::region::replies::{Charge, Replies};
 use crate::entity::region::requests::LARGE_REQUEST_BYTES;
@@ -28,9 +28,6 @@ use crate::raft::LeaderId;
 
 /// How often a region looks for sessions that have ended.
 const SWEEP_PERIOD: Duration = Duration::from_millis(250);
-
-/// Large replies are dropped sooner, but the sweeps are at least this far apart for each session that they visit.
-const SWEEP_PAUSE_PER_SESSION: Duration = Duration::from_micros(2);
 
 /// How long new sessions wait while the group is full and no session ends. Routers end theirs within two seconds.
 const SESSION_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -56,8 +53,9 @@ pub(super) struct Sessions {
     expiring: BTreeSet<NodeKey>,
     /// The origins that had at least an equal share of the full group at the last sweep.
     heavy: BTreeSet<NodeKey>,
+    /// The large recorded replies that have arrived in this turn.
+    received: Vec<RequestId>,
     next_sweep: Option<Instant>,
-    earliest_sweep: Option<Instant>,
     /// Whether the next sweep drops the ended sessions even if they are few.
     is_sweep_ordered: bool,
     /// Since when the group is full, and no session has ended.
@@ -93,8 +91,8 @@ impl Sessions {
             in_use: InUse::default(),
             expiring: BTreeSet::new(),
             heavy: BTreeSet::new(),
+            received: Vec::new(),
             next_sweep: None,
-            earliest_sweep: None,
             is_sweep_ordered: false,
             stays_full: false,
             full_since: None,
@@ -118,8 +116,8 @@ impl Sessions {
         }
         let (verdict, intake, request) = match (what, self.intakes.get_mut(&session)) {
             (Call::Skip { sequence }, _) if counter == ARRIVED => return self.arrived(RequestId { session, sequence }),
-            (Call::Skip { sequence }, _) if counter == FLOOR => {
-                self.note_floor(session, sequence);
+            (Call::Skip { sequence }, _) if counter == RECEIVED => {
+                self.note_received(RequestId { session, sequence }, types);
                 return None;
             }
             (Call::Open { leader, epoch, first, fresh }, _) => {
@@ -197,13 +195,23 @@ impl Sessions {
         self.in_use.report(origin, counter, sessions, SESSIONS_MAX);
     }
 
-    fn note_floor(&mut self, session: SessionId, floor: u64) {
-        let Some(intake) = self.intakes.get_mut(&session) else { return };
-        intake.raise_floor(floor);
+    fn note_received(&mut self, id: RequestId, types: &EntityTypes) {
+        let state = self.table.lock();
+        // A few replies are not worth a log entry.
+        let is_crowded = self.room().is_crowded(SessionUsage { sessions: 0, bytes: state.sessions().bytes() });
+        if is_crowded
+            && state.sessions().recorded(id).is_some()
+            && types.level().load(Ordering::Relaxed) >= Level::DROPPED_REPLIES
+        {
+            self.received.push(id);
+        }
+    }
 
-        // Large replies could fill the room before the next regular sweep.
-        if self.room().is_crowded(SessionUsage { sessions: 0, bytes: self.table.lock().sessions().bytes() }) {
-            self.next_sweep = self.earliest_sweep;
+    /// Moves the requests whose replies the table may drop to `out`.
+    #[inline]
+    pub(super) fn take_received(&mut self, out: &mut Vec<RequestId>) {
+        if !self.received.is_empty() {
+            out.append(&mut self.received);
         }
     }
 
@@ -217,17 +225,15 @@ impl Sessions {
         self.next_sweep.is_none_or(|at| now >= at)
     }
 
-    /// Drops the sessions that have ended, if there are many. Returns the last recorded request of each that the table has to drop,
-    /// which includes those whose replies have all arrived.
+    /// Drops the sessions that have ended, if there are many. Returns the last recorded request of each that the table has to drop.
     pub(super) fn sweep(&mut self, now: Instant, types: &EntityTypes) -> Vec<RequestId> {
         self.next_sweep = Some(now + SWEEP_PERIOD);
-        self.pauses.sweep(now);
+        self.pauses.sweep();
 
         let state = self.table.lock();
         let table: &SessionTable = state.sessions();
         let open = self.intakes.len();
         let usage = self.usage(table);
-        self.earliest_sweep = Some(now + SWEEP_PAUSE_PER_SESSION * usage.sessions as u32);
         let room = self.room();
         self.expiring.retain(|origin| !table.is_expired(*origin));
         self.heavy =
@@ -240,12 +246,8 @@ impl Sessions {
             self.intakes.retain(|session, intake| {
                 !intake.entries().is_empty() || !self.in_use.has_ended(*session, intake.counter())
             });
-            let is_needless = |last: &RequestId| match self.intakes.get(&last.session) {
-                // The intake refuses late frames, and any later opening begins above its floor.
-                Some(intake) => last.sequence < intake.floor(),
-                None => self.in_use.has_ended(last.session, 0),
-            };
-            ended.extend(table.last_requests().filter(is_needless));
+            let has_ended = |session| !self.intakes.contains_key(&session) && self.in_use.has_ended(session, 0);
+            ended.extend(table.last_requests().filter(|id| has_ended(id.session)));
         }
 
         if room.is_full(usage) && ended.is_empty() && self.intakes.len() == open {
@@ -364,11 +366,8 @@ impl Sessions {
         }
         let queue = self.behind.get(&session.origin);
         let same = |it: &Accepted| it.session.entity_type == session.entity_type && it.request.entity == request.entity;
-        // The reply to a write cannot be dropped, so the queue reserves its room first. The ask of a handler must not wait for room
-        // that the handler has.
-        let reserves = request.access == Access::Write && request.lineage.callers().is_empty();
         queue.is_some_and(|queue| queue.iter().any(same))
-            || self.replies.has_to_wait(session.origin, (session.entity_type, request.tag), reserves || queue.is_some())
+            || self.replies.has_to_wait(session.origin, (session.entity_type, request.tag), queue.is_some())
     }
 
     /// Returns the waiting requests for whose replies there is room now.

@@ -11,9 +11,9 @@ use std::time::Duration;
 use self::played::{Kind, Node, PlayedCells};
 use super::*;
 use crate::actor::Access;
-use crate::base::{Buckets, GroupId, Lineage, RequestId, SessionId, bucket_of};
+use crate::base::{Buckets, GroupId, Level, Lineage, RequestId, SessionId, bucket_of};
 use crate::cell::{Cause, CellHandle, Reply, Write};
-use crate::entity::protocol::{ARRIVED, Call, FLOOR, RegionMessage, Request, RouterMessage};
+use crate::entity::protocol::{ARRIVED, Call, RECEIVED, RegionMessage, Request, RouterMessage};
 use crate::entity::table::{GroupState, Row, SharedState};
 use crate::entity::{Acknowledge, EntityBudget, EntityMemory, EntityTypes, LiveEntities, Replies};
 use crate::ledger::{Operation, Space};
@@ -615,7 +615,7 @@ fn a_session_ends_when_its_router_has_dropped_it_and_no_request_runs() {
         report_in_use(&mut test, counter, epoch, &[]);
         assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "{why}");
     }
-    test.frame(6, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 1 });
+    test.frame(6, Call::Open { leader: LEADER, epoch: 1, first: 1, fresh: 1 });
     report_in_use(&mut test, 5, 1, &[]);
     assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "the opening is later than the report");
     report_in_use(&mut test, 7, 1, &[]);
@@ -682,7 +682,6 @@ fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the
     replies.set_memory_limit(4 << 20);
     let mut test =
         Test::with_replies(Kind::Plain, Buckets::ALL, Arc::new(EntityMemory::new(EntityBudget::unlimited())), replies);
-    test.core.starts.node.types().level().store(2, std::sync::atomic::Ordering::Relaxed);
     test.request();
     test.request();
     test.load();
@@ -696,12 +695,13 @@ fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the
     crate::raft::Machine::apply(&mut table, 1, &test.proposed.as_mut().unwrap().command()).unwrap();
     assert_eq!(test.commit(), ["0"]);
 
-    let ended = [0, 1].map(|floor| {
-        test.now += Duration::from_millis(1);
-        test.frame(FLOOR, Call::Skip { sequence: floor });
-        test.ready.ended_sessions.clone()
+    let level = Level::DROPPED_REPLIES;
+    let dropped = [(level - 1, 0), (level, 1), (level, 0)].map(|(level, sequence)| {
+        test.core.starts.node.types().level().store(level, std::sync::atomic::Ordering::Relaxed);
+        test.frame(RECEIVED, Call::Skip { sequence });
+        test.ready.received_replies.clone()
     });
-    assert_eq!(ended, [vec![], vec![id(0)]]);
+    assert_eq!(dropped, [vec![], vec![], vec![id(0)]]);
     assert_eq!(test.open_requests(), 1);
 }
 
@@ -732,22 +732,6 @@ fn a_large_request_without_room_is_asked_for_again_when_an_earlier_one_is_answer
     send(&mut test, 2, 1, 1 << 20);
     send(&mut test, 2, 2, 8);
     assert_eq!(test.calls(1), "0 1 2");
-}
-
-#[test]
-fn a_burst_of_writes_runs_only_as_far_as_their_large_replies_have_room() {
-    let replies = Arc::new(Replies::default());
-    replies.set_memory_limit(256 << 20);
-    replies.learn((SESSION.entity_type, 1), 2 << 20);
-    drop(replies.charge(ROUTER, 2 << 20));
-    let mut test =
-        Test::with_replies(Kind::Plain, Buckets::ALL, Arc::new(EntityMemory::new(EntityBudget::unlimited())), replies);
-
-    for _ in 0..10 {
-        test.request();
-    }
-    test.load();
-    assert_eq!(test.calls(1), "0 1 2 3");
 }
 
 #[test]

@@ -191,6 +191,8 @@ pub(crate) struct Ready {
     pub(crate) proposal: Option<Batch>,
     /// Have the table drop the sessions that end with these requests. If that fails, they are listed again.
     pub(crate) ended_sessions: Vec<RequestId>,
+    /// Have the table drop the replies to these requests. If that fails, they stay as long as small ones.
+    pub(crate) received_replies: Vec<RequestId>,
     /// Start to confirm the leadership. The number returns in [`Input::Confirmed`].
     pub(crate) confirm: Option<u64>,
     /// Hand the group to this node, which may be able to run an entity that this node cannot run.

@@ -1,10 +1,10 @@
-//! Lets the router and the group forget the sessions that are not used, and the large replies that have arrived.
+//! Ends the sessions that are not used, so that the router and the group can forget them.
 
 use tokio::time::Instant;
 
 use super::GroupQueue;
-use crate::base::{NodeKey, SessionId};
-use crate::entity::protocol::{Call, FLOOR, Leading, RegionMessage};
+use crate::base::SessionId;
+use crate::entity::protocol::{Call, Leading, RegionMessage};
 use crate::entity::router::sender::{FrameSender, Way};
 use crate::entity::router::session::Session;
 
@@ -17,18 +17,6 @@ impl GroupQueue {
     /// Ends the sessions of a closed router. The group would otherwise keep them until their origin expires.
     pub(in crate::entity::router) fn end_all(&mut self, sender: &FrameSender) {
         self.end_sessions(&Session::is_idle, sender);
-    }
-
-    /// Returns whether an unanswered request is a write, whose reply the group records.
-    pub(in crate::entity::router) fn is_write(&self, id: SessionId, sequence: u64) -> bool {
-        self.sessions.get(&id).is_some_and(|session| session.is_write(sequence))
-    }
-
-    /// Tells a region which replies of a session are no longer needed. The next request or report makes up for a lost frame.
-    pub(in crate::entity::router) fn send_floor(&self, to: NodeKey, id: SessionId, sender: &FrameSender) {
-        let Some(session) = self.sessions.get(&id) else { return };
-        let what = Call::Skip { sequence: session.floor() };
-        sender.send(to, session.way, RegionMessage { group: self.group, session: id, counter: FLOOR, what });
     }
 
     /// Ends sessions, and tells the leader which ones remain. Each list is complete, so it makes up for a lost one.

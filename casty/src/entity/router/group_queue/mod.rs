@@ -210,6 +210,11 @@ impl GroupQueue {
         true
     }
 
+    /// Returns whether an unanswered request is a write, whose reply the group records.
+    pub(super) fn is_write(&self, id: SessionId, sequence: u64) -> bool {
+        self.sessions.get(&id).is_some_and(|session| session.is_write(sequence))
+    }
+
     /// Handles the result of a request.
     pub(super) fn answer(
         &mut self,
