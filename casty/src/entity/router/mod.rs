@@ -361,12 +361,13 @@ impl Router {
                     }
                     RouterMessage::Answer { session, counter, sequence, outcome } => {
                         let is_large = needs_confirmation(&outcome);
-                        let is_large_record = is_large && queue.is_write(session, sequence);
+                        // A request that was given up may have been a write too.
+                        let may_be_recorded = is_large && !queue.is_open_read(session, sequence);
                         if is_large && from != self.me {
                             arrived.push((session, sequence));
                         }
                         queue.answer(session, counter, sequence, outcome, now, &mut finished);
-                        if is_large_record {
+                        if may_be_recorded {
                             release_record(from, group, session, sequence, &self.sender);
                         }
                     }

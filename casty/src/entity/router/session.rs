@@ -180,8 +180,8 @@ impl Session {
         self.get(sequence).is_some_and(|pending| pending.reply.is_some())
     }
 
-    pub(super) fn is_write(&self, sequence: u64) -> bool {
-        self.get(sequence).is_some_and(|pending| pending.access == Access::Write)
+    pub(super) fn is_open_read(&self, sequence: u64) -> bool {
+        self.get(sequence).is_some_and(|pending| pending.access == Access::Read)
     }
 
     /// Returns the place of a sequence in the slots.

@@ -269,6 +269,21 @@ async fn only_a_large_reply_to_a_write_is_released() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_large_reply_to_a_write_that_has_timed_out_is_released_too() {
+    let test = TestRouter::new();
+    test.leads(1, true);
+    let call = test.ask();
+    let (RequestId { session, sequence }, counter) = test.last_sent();
+    tokio::time::advance(TIMEOUT).await;
+    test.router.tick();
+    assert!(call.0.lock().is_some());
+
+    let outcome = Outcome::Value(vec![0; LARGE_REPLY_BYTES].into());
+    test.router.receive(NodeKey(1), GROUP, vec![RouterMessage::Answer { session, counter, sequence, outcome }]);
+    assert!(test.nodes.2.lock().contains(&"received"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_requests_that_no_leader_has_taken_move_to_a_new_origin() {
     for names_the_opening in [true, false] {
         let test = TestRouter::new();

@@ -252,7 +252,9 @@ impl OpenRegion {
             ready.ended_sessions = self.sessions.sweep(now, self.starts.node.types());
             self.log.set_memory_limit(self.starts.opening.replies.memory_limit());
         }
-        self.sessions.take_received(&mut ready.received_replies);
+        if self.sessions.has_received_replies() {
+            ready.received_replies.extend(self.sessions.take_received(self.starts.node.types()));
+        }
         for accepted in self.sessions.admit(self.starts.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
         }

@@ -15,7 +15,7 @@ use super::pauses::SessionPauses;
 use super::shares::{SESSIONS_MAX, SessionRoom, SessionUsage};
 use super::{Accepted, Answer, CellKey, Opening, Outbox, Place};
 use crate::actor::Access;
-use crate::base::{Buckets, GroupId, Level, NodeKey, RequestId, SessionId, StableMap};
+use crate::base::{Buckets, CollectTree, GroupId, Level, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::{
     ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RECEIVED, RegionMessage, RouterMessage,
@@ -53,8 +53,10 @@ pub(super) struct Sessions {
     expiring: BTreeSet<NodeKey>,
     /// The origins that had at least an equal share of the full group at the last sweep.
     heavy: BTreeSet<NodeKey>,
-    /// The large recorded replies that have arrived in this turn.
-    received: Vec<RequestId>,
+    /// The bytes by which they alone exceeded the room then, because sessions that exist can grow.
+    heavy_excess: usize,
+    /// The large replies that have arrived in this turn, or whose records are not committed yet.
+    received: BTreeSet<RequestId>,
     next_sweep: Option<Instant>,
     /// Whether the next sweep drops the ended sessions even if they are few.
     is_sweep_ordered: bool,
@@ -91,7 +93,8 @@ impl Sessions {
             in_use: InUse::default(),
             expiring: BTreeSet::new(),
             heavy: BTreeSet::new(),
-            received: Vec::new(),
+            heavy_excess: 0,
+            received: BTreeSet::new(),
             next_sweep: None,
             is_sweep_ordered: false,
             stays_full: false,
@@ -117,7 +120,7 @@ impl Sessions {
         let (verdict, intake, request) = match (what, self.intakes.get_mut(&session)) {
             (Call::Skip { sequence }, _) if counter == ARRIVED => return self.arrived(RequestId { session, sequence }),
             (Call::Skip { sequence }, _) if counter == RECEIVED => {
-                self.note_received(RequestId { session, sequence }, types);
+                self.received.insert(RequestId { session, sequence });
                 return None;
             }
             (Call::Open { leader, epoch, first, fresh }, _) => {
@@ -195,24 +198,23 @@ impl Sessions {
         self.in_use.report(origin, counter, sessions, SESSIONS_MAX);
     }
 
-    fn note_received(&mut self, id: RequestId, types: &EntityTypes) {
+    #[inline]
+    pub(super) fn has_received_replies(&self) -> bool {
+        !self.received.is_empty()
+    }
+
+    /// Returns the requests whose replies the table may drop now.
+    pub(super) fn take_received(&mut self, types: &EntityTypes) -> Vec<RequestId> {
+        // An early answer arrives before its record is committed.
+        let (open, mut committed): (Vec<_>, Vec<_>) = self.received.iter().partition(|id| self.is_open(**id));
+        self.received = open.into_iter().collect_tree();
+
         let state = self.table.lock();
         // A few replies are not worth a log entry.
         let is_crowded = self.room().is_crowded(SessionUsage { sessions: 0, bytes: state.sessions().bytes() });
-        if is_crowded
-            && state.sessions().recorded(id).is_some()
-            && types.level().load(Ordering::Relaxed) >= Level::DROPPED_REPLIES
-        {
-            self.received.push(id);
-        }
-    }
-
-    /// Moves the requests whose replies the table may drop to `out`.
-    #[inline]
-    pub(super) fn take_received(&mut self, out: &mut Vec<RequestId>) {
-        if !self.received.is_empty() {
-            out.append(&mut self.received);
-        }
+        let may_drop = is_crowded && types.level().load(Ordering::Relaxed) >= Level::DROPPED_REPLIES;
+        committed.retain(|id| may_drop && state.sessions().recorded(*id).is_some());
+        committed
     }
 
     pub(super) fn order_sweep(&mut self) {
@@ -236,8 +238,9 @@ impl Sessions {
         let usage = self.usage(table);
         let room = self.room();
         self.expiring.retain(|origin| !table.is_expired(*origin));
-        self.heavy =
-            if room.is_full(usage) { room.heavy_origins(usage, &self.usage_by_origin(table)) } else { BTreeSet::new() };
+        let origins = if room.is_full(usage) { self.usage_by_origin(table) } else { StableMap::default() };
+        self.heavy = room.heavy_origins(usage, &origins);
+        self.heavy_excess = room.excess(self.heavy.iter().map(|origin| origins[origin].bytes).sum());
 
         let mut ended = Vec::new();
         let is_ordered = std::mem::take(&mut self.is_sweep_ordered);
@@ -321,7 +324,9 @@ impl Sessions {
         let usage = self.usage(table);
         let room = self.room();
         // Only the callers that have filled the group wait for room.
-        table.has(session) || !room.is_full(usage) || (room.has_reserve(usage) && !self.heavy.contains(&session.origin))
+        let has_reserve =
+            room.has_reserve(SessionUsage { bytes: usage.bytes.saturating_sub(self.heavy_excess), ..usage });
+        table.has(session) || !room.is_full(usage) || (has_reserve && !self.heavy.contains(&session.origin))
     }
 
     /// Returns the response to a frame whose session is not open. The router may open the session, unless the group stays full.
@@ -415,7 +420,9 @@ impl Sessions {
                 intake.answered(id.sequence);
                 self.behind.get_mut(&id.session.origin)?.retain(|accepted| accepted.id() != id);
             }
-            Place::Queue | Place::Scans | Place::Completion => {}
+            // An early answer is not sent again when its record is committed, so no later confirmation would free its room.
+            Place::Completion => intake.drop_reply(id.sequence),
+            Place::Queue | Place::Scans => {}
         }
         None
     }

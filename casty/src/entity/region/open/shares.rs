@@ -61,6 +61,11 @@ impl SessionRoom {
         self.weight(usage) < self.bytes_max + self.bytes_max / RESERVE_PART
     }
 
+    /// Returns how many of these bytes of replies don't fit.
+    pub(super) fn excess(self, bytes: usize) -> usize {
+        bytes.saturating_sub(self.bytes_max as usize)
+    }
+
     /// Returns how long an origin must be gone before a group with this usage evicts it.
     pub(super) fn eviction_delay(self, usage: SessionUsage) -> Duration {
         if self.weight(usage) >= self.bytes_max / 2 { URGENT_EVICTION_AFTER } else { EVICTION_AFTER }

@@ -676,23 +676,30 @@ fn an_origin_is_refused_before_its_expiry_is_applied() {
     assert!(test.core.origins().contains(&ROUTER), "the expiry may have to be proposed again");
 }
 
-#[test]
-fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the_session_goes_on() {
-    let replies = Arc::new(Replies::default());
+/// Returns a region with room for 256 KiB of replies and two requests. The table has a large reply to the first one, but the region
+/// has not learned of the commit.
+fn with_recorded_reply(bytes: usize, replies: &Arc<Replies>) -> Test {
     replies.set_memory_limit(4 << 20);
-    let mut test =
-        Test::with_replies(Kind::Plain, Buckets::ALL, Arc::new(EntityMemory::new(EntityBudget::unlimited())), replies);
+    let memory = Arc::new(EntityMemory::new(EntityBudget::unlimited()));
+    let mut test = Test::with_replies(Kind::Plain, Buckets::ALL, memory, replies.clone());
+    test.core.starts.node.types().level().store(Level::NEWEST, std::sync::atomic::Ordering::Relaxed);
     test.request();
     test.request();
     test.load();
 
     let write = Some(Write { version: 1, change: None, operations: Vec::new() });
-    let reply = Reply::Value(vec![0; 64 << 10]);
+    let reply = Reply::Value(vec![0; bytes]);
     let cause = Cause::Request(id(0));
     let handled = Handled { cause, write, reply, sends: Vec::new(), is_guarded: false, is_repeatable: true };
-    test.report(1, Report::Handled(handled));
+    test.input(Input::Cell(1, Report::Handled(handled), Some(replies.charge(ROUTER, bytes))));
     let mut table = test.core.starts.opening.table.clone();
     crate::raft::Machine::apply(&mut table, 1, &test.proposed.as_mut().unwrap().command()).unwrap();
+    test
+}
+
+#[test]
+fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the_session_goes_on() {
+    let mut test = with_recorded_reply(64 << 10, &Arc::default());
     assert_eq!(test.commit(), ["0"]);
 
     let level = Level::DROPPED_REPLIES;
@@ -703,6 +710,33 @@ fn a_large_reply_to_a_write_is_dropped_as_soon_as_its_router_has_it_although_the
     });
     assert_eq!(dropped, [vec![], vec![], vec![id(0)]]);
     assert_eq!(test.open_requests(), 1);
+}
+
+#[test]
+fn a_large_reply_that_arrives_before_its_commit_frees_its_room_and_is_dropped_afterwards() {
+    let replies = Arc::default();
+    let mut test = with_recorded_reply(64 << 10, &replies);
+    test.frame(ARRIVED, Call::Skip { sequence: 0 });
+    test.frame(RECEIVED, Call::Skip { sequence: 0 });
+    assert_eq!((replies.bytes(ROUTER), test.ready.received_replies.len()), (0, 0));
+
+    test.commit();
+    assert_eq!(test.ready.received_replies, [id(0)]);
+}
+
+#[test]
+fn a_session_that_outgrows_the_room_leaves_the_reserve_to_other_callers() {
+    let mut test = with_recorded_reply(1 << 20, &Arc::default());
+    test.now += Duration::from_secs(1);
+    test.commit();
+
+    let opens = [ROUTER, NodeKey(3)].map(|origin| {
+        let session = SessionId { origin, shard: 1, ..SESSION };
+        let what = Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 };
+        test.input(Input::Frame(origin, RegionMessage { group: GROUP, session, counter: 2, what }));
+        test.core.sessions.floor(session).is_some()
+    });
+    assert_eq!(opens, [false, true]);
 }
 
 #[test]

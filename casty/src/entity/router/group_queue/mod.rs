@@ -210,9 +210,9 @@ impl GroupQueue {
         true
     }
 
-    /// Returns whether an unanswered request is a write, whose reply the group records.
-    pub(super) fn is_write(&self, id: SessionId, sequence: u64) -> bool {
-        self.sessions.get(&id).is_some_and(|session| session.is_write(sequence))
+    /// Returns whether an unanswered request is a read, whose reply the group doesn't record.
+    pub(super) fn is_open_read(&self, id: SessionId, sequence: u64) -> bool {
+        self.sessions.get(&id).is_some_and(|session| session.is_open_read(sequence))
     }
 
     /// Handles the result of a request.
