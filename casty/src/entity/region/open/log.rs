@@ -37,7 +37,6 @@ const _: () = assert!(SNAPSHOT_BYTES_MAX + HEADERS_BYTES_MAX <= COMMAND_BYTES_MA
 
 /// The batches that are not proposed yet. They collect records while an earlier one is being committed, so under load they get larger
 /// instead of more frequent.
-#[derive(Default)]
 pub(super) struct Log {
     /// New records go into the last batch. The others are full.
     batches: VecDeque<Batch>,
@@ -73,7 +72,16 @@ pub(crate) struct Batch {
 impl Log {
     /// Creates a log whose rows get the numbers after this one.
     pub(super) fn after(number: Number) -> Self {
-        Self { number, batch_bytes_max: BATCH_BYTES_MAX, ..Self::default() }
+        Self {
+            batches: VecDeque::new(),
+            begun: 0,
+            committed: 0,
+            usual_bytes: 0,
+            batch_bytes_max: BATCH_BYTES_MAX,
+            spare: Vec::new(),
+            number,
+            deferred: Vec::new(),
+        }
     }
 
     pub(super) fn set_memory_limit(&mut self, limit: u64) {
@@ -298,7 +306,7 @@ mod tests {
 
     #[test]
     fn deferred_steps_join_the_next_batch_or_get_one_when_their_time_has_passed() {
-        let mut log = Log::default();
+        let mut log = Log::after(Number::default());
         let first = log.defer(vec![step()]).unwrap();
         assert_eq!((log.defer(vec![step()]), steps_of_next(&mut log)), (None, None));
         log.push_step(&step());

@@ -323,9 +323,9 @@ impl Sessions {
         let table: &SessionTable = state.sessions();
         let usage = self.usage(table);
         let room = self.room();
-        // Only the callers that have filled the group wait for room.
         let has_reserve =
             room.has_reserve(SessionUsage { bytes: usage.bytes.saturating_sub(self.heavy_excess), ..usage });
+        // Only the callers that have filled the group wait for room.
         table.has(session) || !room.is_full(usage) || (has_reserve && !self.heavy.contains(&session.origin))
     }
 
