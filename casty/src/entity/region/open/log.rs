@@ -172,7 +172,8 @@ impl Log {
 
     fn new_batch(&mut self) -> Batch {
         let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
-        let (number, bytes_max) = (self.begun + 1, self.batch_bytes_max);
+        let number = self.begun + 1;
+        let bytes_max = self.batch_bytes_max;
         let mut batch = Batch { number, bytes, bytes_max, steps: Vec::new(), command: None, completions };
         encode_batch_header(&mut batch.bytes);
         batch
