@@ -9,13 +9,13 @@ use futures_util::TryFutureExt;
 use tokio::time::sleep;
 
 use super::scenario::Check;
-use super::{Client, FaultKind, Faults, Scenario, Sim};
+use super::{Client, Cluster, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash, with_caller};
 use crate::entity::EntityTypeError;
 use crate::node::Node;
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
 use crate::testkit::workload::{
-    self, Agents, Books, Clerks, Diaries, Lockers, Objects, Pace, Runs, Rush, Shelves, Tellers,
+    self, Agents, Books, Clerks, Diaries, Lockers, Objects, Pace, Runs, Rush, Shelves, Tellers, TrueDelays,
 };
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
@@ -248,6 +248,16 @@ impl Scenario {
         self.finally(WORK_FINISHES, move |client| of_check.clone().check_finished(client));
     }
 
+    /// Lets the couriers compare their reminders with the simulated time.
+    fn measure_delays(&mut self) {
+        let [of_nodes, of_steps] = std::array::repeat(TrueDelays::default());
+        self.configure(move |_, config| config.provide(of_nodes.clone()));
+        self.always(("the couriers know the simulated time", move |cluster: &Cluster<'_>| {
+            of_steps.set_time(cluster.now());
+            Ok(())
+        }));
+    }
+
     /// Adds the check of the handlers that have begun. It belongs after the checks that wait for them.
     fn count_runs(&mut self) {
         let [of_nodes, of_check] = std::array::repeat(Runs::default());
@@ -265,6 +275,7 @@ impl Scenario {
 
     pub(super) fn mixed_of(&mut self, store: Option<String>, pace: Pace) {
         self.upgrades = self.seed() % 2 == 1;
+        self.measure_delays();
         let books = Books::new();
         let (of_nodes, of_clients) = ((books.clone(), pace.clone(), store.clone()), (books.clone(), pace.clone()));
         self.client(move |client| {

@@ -32,6 +32,7 @@ mod shelves;
 pub(super) mod steady_calls;
 mod surroundings;
 mod tellers;
+mod true_delays;
 mod witness;
 
 pub(super) use agents::Agents;
@@ -53,6 +54,7 @@ pub(super) use rush::Rush;
 pub(super) use shelves::Shelves;
 pub use surroundings::Surroundings;
 pub(super) use tellers::Tellers;
+pub(super) use true_delays::TrueDelays;
 use witness::Witness;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use crate::base::Level;
-use crate::ledger::{JUMP_TOLERANCE, When};
+use crate::ledger::{JUMP_TOLERANCE, When, millis};
 use crate::prelude::*;
+use crate::testkit::workload::TrueDelays;
 
 /// The name of the entity type.
 pub(super) const COURIERS: &str = "couriers";
@@ -99,6 +100,8 @@ impl Courier {
             // An equal period would keep its time.
             ctx.forget(&name);
             self.accounts.calls.remove(&name);
+        } else {
+            TrueDelays::of(ctx).begin(number, delay);
         }
         self.accounts.alarms.insert(name.clone(), Alarm { number, kind, not_before: ctx.now() + delay });
         ctx.remind(&name, when, Ring { name: name.clone(), number });
@@ -121,10 +124,16 @@ impl Courier {
         let Some(alarm) = self.accounts.alarms.get(&name).filter(|alarm| alarm.number == number).cloned() else {
             return self.check(false, || format!("{name} has fired for {number}, which is over"));
         };
-        // No delay is as long as a jump. So only after a jump back can one end that much before its stored time.
+        // No delay is as long as a jump. So only after a jump back can one end that much before the time that it was set for.
         let planned = ctx.planned_time().unwrap_or(alarm.not_before);
         let follows_jump = planned + JUMP_TOLERANCE <= alarm.not_before + CLOCK_SLACK;
-        self.check(ctx.now() + CLOCK_SLACK >= alarm.not_before || follows_jump, || format!("{name} has fired early"));
+        // While the time is in doubt, a delay is stored by the later clock. So it can also end after a smaller step back.
+        let rest = TrueDelays::of(ctx).rest(number);
+        let has_passed = rest.is_some_and(|rest| rest <= CLOCK_SLACK);
+        self.check(ctx.now() + CLOCK_SLACK >= alarm.not_before || follows_jump || has_passed, || {
+            let [now, planned, not_before] = [ctx.now(), planned, alarm.not_before].map(millis);
+            format!("{name} has fired {rest:?} early: at {now} ms, planned for {planned}, and set for {not_before}")
+        });
         match alarm.kind {
             Kind::Once => {
                 self.accounts.alarms.remove(&name);
