@@ -1,4 +1,4 @@
-//! The program of `tests/compat/2d26a58/01_hello.rs`, written with kameo.
+//! The program of `casty.rs`, written with kameo.
 
 use kameo::prelude::*;
 

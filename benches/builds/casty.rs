@@ -1,5 +1,4 @@
-//! An actor, spawned and asked: `cargo run --example 01_hello`.
-#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+//! The smallest program with an actor. It depends only on casty and tokio.
 
 use casty::prelude::*;
 
