@@ -16,8 +16,6 @@
 #[expect(clippy::module_inception, reason = "the trait `Actor` is in a file with the same name")]
 mod actor;
 mod context;
-#[doc(hidden)]
-pub mod entity;
 pub(crate) mod error;
 // Not hidden, because the compiler shows hidden items with their whole path, and errors name these traits.
 pub mod generated;

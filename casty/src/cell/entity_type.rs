@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::inbox::{Inbox, Shared};
 use super::instance::Instance;
 use super::task::CellTask;
-use super::{CellHandle, CellParts, CellSpec, EntityCell, Keep, compat};
+use super::{CellHandle, CellParts, Keep};
 use crate::actor::{FromId, Registered};
 use crate::base::BoxError;
 use crate::ledger::{FlowOf, Handlers};
@@ -33,13 +33,11 @@ pub trait EntityType: Send + Sync {
     }
 
     /// Returns the maps and the indexes of the state.
-    #[doc(hidden)]
     fn declared(&self) -> &'static Declared {
         &Declared::NONE
     }
 
     /// Returns the flows of the actor.
-    #[doc(hidden)]
     fn flows(&self) -> &'static [FlowOf] {
         &[]
     }
@@ -49,13 +47,7 @@ pub trait EntityType: Send + Sync {
     /// # Errors
     ///
     /// Returns an error if the actor cannot be created, or its state cannot be read.
-    fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError>;
-
-    /// Starts a cell for a region, like [`activate`](Self::activate).
-    #[doc(hidden)]
-    fn start(&self, _parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
-        Err("only `#[actor]` can define an entity type".into())
-    }
+    fn start(&self, parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError>;
 }
 
 impl dyn EntityType {
@@ -66,11 +58,11 @@ impl dyn EntityType {
 }
 
 /// The [`EntityType`] of the actor `A`. `K` defines its persistent state.
-pub struct Of<A, K>(PhantomData<fn() -> (A, K)>);
+pub(crate) struct Of<A, K>(PhantomData<fn() -> (A, K)>);
 
 impl<A, K> Of<A, K> {
     /// The only value of this type.
-    pub const NEW: Self = Self(PhantomData);
+    pub(crate) const NEW: Self = Self(PhantomData);
 }
 
 impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
@@ -96,10 +88,6 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn flows(&self) -> &'static [FlowOf] {
         A::__FLOWS
-    }
-
-    fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
-        compat::activate(self, spec)
     }
 
     fn start(&self, parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {

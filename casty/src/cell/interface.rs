@@ -1,5 +1,5 @@
-//! The interface between a cell and its region. No user can name most of its items, so they may grow. Some are `pub`, because a
-//! method of the public trait `EntityType` has them in its signature.
+//! The interface between a cell and its region. No user can name its items. Some are `pub`, because the registration of an actor
+//! has the trait `EntityType`, and so the types in its signatures.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,11 +94,6 @@ pub(crate) trait Host: GroupView + 'static {
         true
     }
 
-    /// Returns whether the handler of a request should still run. The region [cancels](Progress::cancel) deliveries instead.
-    fn is_wanted(&self, _request: RequestId) -> bool {
-        true
-    }
-
     /// Returns whether there is room for the record of a timer.
     fn is_writable(&self) -> bool {
         true
@@ -176,7 +171,7 @@ pub enum Undelivered {
 
 /// How a handler has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HandlerOutcome {
+pub(crate) enum HandlerOutcome {
     /// It has returned a reply.
     Answered,
     /// It has panicked.

@@ -6,7 +6,7 @@ use crate::codec::EncodeError;
 use crate::state::{self, Declared, IndexValues, Layout, Persistent, RawMap, Saver, StateError};
 
 /// Defines which state of an actor `A` outlives its instance.
-pub trait Keep<A>: Send + Sync + 'static {
+pub(crate) trait Keep<A>: Send + Sync + 'static {
     /// The layout of the state; `None` if there is no state.
     const LAYOUT: Option<&'static Layout>;
 
@@ -37,10 +37,10 @@ pub trait Keep<A>: Send + Sync + 'static {
 }
 
 /// Keeps the persistent fields.
-pub struct Fields;
+pub(crate) struct Fields;
 
 /// Keeps nothing: each instance starts with the fields that `new` gives it.
-pub struct Nothing;
+pub(crate) struct Nothing;
 
 impl<A: Persistent> Keep<A> for Fields {
     const LAYOUT: Option<&'static Layout> = Some(A::LAYOUT);

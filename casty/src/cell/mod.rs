@@ -7,7 +7,6 @@
 //! handler of the [`instance`]. The [`recorder`] turns the changes into a record, which the task [reports](interface) to the region.
 
 mod access;
-mod compat;
 mod deep;
 mod entity_type;
 mod flow;
@@ -32,8 +31,7 @@ mod unwinding;
 #[cfg(all(test, feature = "cluster"))]
 mod tests;
 
-pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
-pub use self::entity_type::{EntityType, Of};
+pub(crate) use self::entity_type::{EntityType, Of};
 pub use self::flow::{
     AttemptStep, AttemptUndo, CallStep, EndRun, HandlesFlow, ParseRunIdError, Run, RunId, end_run, handle_run,
 };
@@ -43,9 +41,8 @@ pub(crate) use self::flow::{Children, Targets, outcome_of};
 pub(crate) use self::gate::HandlerGate;
 pub(crate) use self::hung::{HungEntry, HungHandlers};
 pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host};
-pub use self::interface::{HandlerOutcome, Undelivered};
-pub(crate) use self::interface::{Reply, Report, Write};
-pub use self::keep::{Fields, Keep, Nothing};
+pub(crate) use self::interface::{HandlerOutcome, Reply, Report, Undelivered, Write};
+pub(crate) use self::keep::{Fields, Keep, Nothing};
 pub(crate) use self::progress::Progress;
 pub(crate) use self::recorder::SNAPSHOT_BYTES_MAX;
 pub(crate) use self::threads::HandlerThreads;

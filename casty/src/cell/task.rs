@@ -332,7 +332,7 @@ impl CellTask {
         if !is_tick {
             self.taken += 1;
         }
-        let is_wanted = is_tick || !self.shared.progress.take_cancelled(self.taken) && self.host.is_wanted(id);
+        let is_wanted = is_tick || !self.shared.progress.take_cancelled(self.taken);
         let has_room = || match access {
             // The reply to a request with a guard is small, and its verdict would not hold after a delay.
             Access::Read => is_tick || self.asker != Asker::Plain || self.host.has_room(id),

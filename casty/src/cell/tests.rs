@@ -1,4 +1,4 @@
-//! Tests a cell with a journal of the test.
+//! Tests a cell with a host of the test.
 
 use std::sync::Arc;
 use std::sync::mpsc as blocking;
@@ -20,6 +20,9 @@ use crate::ledger::testing::{Table, key_guard, message, post_guard};
 use crate::ledger::{GroupView, Guard, NoTable, Refusal, Rows};
 
 const LIMIT: Duration = Duration::from_secs(20);
+
+const REQUEST: RequestId =
+    RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
 
 /// `Doze` blocks until the sender of this channel is dropped.
 static ALARM: Mutex<Option<blocking::Receiver<()>>> = Mutex::new(None);
@@ -74,9 +77,13 @@ impl Drop for Hooked {
 /// Passes on the requests that were answered. Only `Blink` is quick.
 struct Answers(mpsc::UnboundedSender<Option<RequestId>>);
 
-impl Journal for Answers {
-    fn record(&self, effect: Effect) {
-        let _ = self.0.send(effect.request);
+impl GroupView for Answers {}
+
+impl Host for Answers {
+    fn report(&self, report: Report) {
+        if let Report::Handled(handled) = report {
+            let _ = self.0.send(handled.cause.request());
+        }
     }
 
     fn is_quick(&self, message: &'static str) -> bool {
@@ -114,6 +121,25 @@ impl ByteTarget for Nowhere {
     }
 }
 
+fn parts_in(system: ActorSystem, host: impl Host) -> CellParts {
+    CellParts {
+        id: "sleeper".into(),
+        version: 0,
+        state: None,
+        events: Vec::new(),
+        kept: None,
+        held_maps: Vec::new(),
+        is_singleton: false,
+        first_hook: RequestId { session: SessionId { shard: HOOK_SHARD, ..REQUEST.session }, sequence: 0 },
+        callers: None,
+        begins_later: false,
+        begins_with_repair: false,
+        host: Arc::new(host),
+        route: Arc::new(Nowhere(system.env().clone())),
+        system,
+    }
+}
+
 async fn eventually(what: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + LIMIT;
     while !holds() {
@@ -128,23 +154,20 @@ async fn while_other_handlers_hold_all_threads_quick_messages_are_handled_and_ho
     system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
     let (alarm, rings) = blocking::channel();
     *ALARM.lock() = Some(rings);
-    let start_as = |actor: &dyn EntityType| {
-        let (journal, route) = (Arc::new(Answers(answers.clone())), Arc::new(Nowhere(system.env().clone())));
-        let (id, system) = ("sleeper".into(), system.clone());
-        let spec = CellSpec { id, version: 0, state: None, events: Vec::new(), journal, route, system };
-        actor.activate(spec).unwrap()
-    };
+    let start_as = |actor: &dyn EntityType| actor.start(parts_in(system.clone(), Answers(answers.clone()))).unwrap();
     let start = || start_as(&Of::<Sleeper, Nothing>::NEW);
-    let request = RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
-    let mut ask = async |cell: &dyn EntityCell, tag| {
-        cell.deliver(request, tag, &[], true).unwrap();
-        assert_eq!(timeout(LIMIT, answered.recv()).await, Ok(Some(Some(request))));
+    let deliver = |cell: &dyn CellHandle, tag| {
+        cell.deliver(Delivery { request: REQUEST, tag, body: &[], guard: None, lineage: None.into() }, true).unwrap();
+    };
+    let mut ask = async |cell: &dyn CellHandle, tag| {
+        deliver(cell, tag);
+        assert_eq!(timeout(LIMIT, answered.recv()).await, Ok(Some(Some(REQUEST))));
     };
 
     let used = start();
     ask(&*used, Yawn::TAG).await;
     let dozing: Vec<_> = (0..BLOCKING_PER_WORKER_MAX).map(|_| start()).collect();
-    dozing.iter().for_each(|cell| cell.deliver(request, Doze::TAG, &[], true).unwrap());
+    dozing.iter().for_each(|cell| deliver(&**cell, Doze::TAG));
     eventually("all threads are held", || dozing.iter().all(|cell| cell.holds_thread().is_some())).await;
     let hooked = start_as(&Of::<Hooked, Nothing>::NEW);
     for cell in [used, start()] {
@@ -173,35 +196,14 @@ impl Host for Lagging {
     }
 }
 
-fn lagging_parts(sender: mpsc::UnboundedSender<Reply>) -> CellParts {
-    let system = ActorSystem::new("test");
-    let request = RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
-    CellParts {
-        id: "sleeper".into(),
-        version: 0,
-        state: None,
-        events: Vec::new(),
-        kept: None,
-        held_maps: Vec::new(),
-        is_singleton: false,
-        first_hook: request,
-        callers: None,
-        begins_later: true,
-        begins_with_repair: false,
-        host: Arc::new(Lagging(sender)),
-        route: Arc::new(Nowhere(system.env().clone())),
-        system,
-    }
-}
-
 #[tokio::test]
 async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_refused() {
     let (sender, mut replies) = mpsc::unbounded_channel();
-    let parts = lagging_parts(sender);
-    let request = parts.first_hook;
+    let parts = CellParts { begins_later: true, ..parts_in(ActorSystem::new("test"), Lagging(sender)) };
     let cell = Of::<Sleeper, Nothing>::NEW.start(parts).unwrap();
     for guard in [post_guard(1, message("Blink", 0)), Guard::Key(key_guard("k", "Blink", 0))] {
-        let delivery = Delivery { request, tag: 0, body: &[], guard: Some(guard.into()), lineage: None.into() };
+        let delivery =
+            Delivery { request: REQUEST, tag: 0, body: &[], guard: Some(guard.into()), lineage: None.into() };
         cell.deliver(delivery, true).unwrap();
     }
     assert!(matches!(replies.recv().await, Some(Reply::Full)));
@@ -222,7 +224,7 @@ impl Quiet {
 #[tokio::test]
 async fn an_on_stop_without_effects_is_reported() {
     let (sender, mut replies) = mpsc::unbounded_channel();
-    let parts = CellParts { begins_later: false, ..lagging_parts(sender) };
+    let parts = parts_in(ActorSystem::new("test"), Lagging(sender));
     let cell = Of::<Quiet, Nothing>::NEW.start(parts).unwrap();
 
     cell.finish();

@@ -58,8 +58,8 @@ const FRONT: &[&str] = &[
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];
 
-/// The only files of `actor` that import upward: the registration of an actor as an entity, and a released path.
-const NAME_THE_CELL: &[&str] = &["actor/registration.rs", "actor/entity.rs"];
+/// The only file of `actor` that imports upward. It registers an actor as an entity.
+const NAMES_THE_CELL: &str = "actor/registration.rs";
 
 #[test]
 fn modules_import_downward_only() {
@@ -70,7 +70,7 @@ fn modules_import_downward_only() {
         let Some(&rank) = ranks.get(module.as_str()).filter(|_| module != "bin") else { continue };
         for (line, import) in imports(&fs::read_to_string(&file).unwrap()) {
             let lower = ranks.get(import.as_str()).is_some_and(|other| *other < rank);
-            let names_cell = import == "cell" && NAME_THE_CELL.iter().any(|allowed| file.ends_with(allowed));
+            let names_cell = import == "cell" && file.ends_with(NAMES_THE_CELL);
             let allowed =
                 import == module || lower || names_cell || AS_USERS_DO.contains(&(module.as_str(), import.as_str()));
             if !allowed {

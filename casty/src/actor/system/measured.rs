@@ -19,7 +19,7 @@ pub(crate) struct Measured<F> {
 
 /// How long a handler took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HandlerTime {
+pub(crate) struct HandlerTime {
     /// From its begin to its end.
     pub total: Duration,
     /// The longest time for which it blocked its thread, without an `await` that lets other tasks run.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::base::BoxError;
-use crate::cell::{CellSpec, EntityCell};
+use crate::cell::{CellHandle, CellParts};
 use crate::codec::Shape;
 use crate::entity::EntityOptions;
 use crate::state::{FieldOf, Layout};
@@ -21,7 +21,7 @@ impl EntityType for Program {
         Some(Box::leak(Box::new(self.0)))
     }
 
-    fn activate(&self, _spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
+    fn start(&self, _: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
         Err("this program only declares its layout".into())
     }
 }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use super::ROUTER;
 use crate::base::{BoxError, EntityId, NodeKey, RequestId};
-use crate::cell::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
+use crate::cell::{CellHandle, CellParts, Delivery, EntityType, Progress, Undelivered};
 use crate::entity::meters::EntityMeters;
 use crate::entity::orders::{Advice, CallReport, SurvivedTry};
 use crate::entity::programs::Lack;
@@ -42,7 +42,7 @@ impl EntityType for Kind {
         *self == Self::WithOnStop
     }
 
-    fn activate(&self, _: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
+    fn start(&self, _: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
         Err("the test plays the cells".into())
     }
 }
