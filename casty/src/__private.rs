@@ -10,8 +10,8 @@ pub use crate::actor::generated::arguments::{Arguments, NotArguments};
 pub use crate::actor::generated::checks::*;
 pub use crate::actor::generated::probes::{NotResult, NotWire, UndoProbe, WireProbe};
 pub use crate::actor::generated::{
-    Checked, FieldType, NotSerde, ReadFuture, ReturnsResult, WireError, WireField, WireFieldWithMap, WireOutcome,
-    WireValue, read_handler, write_handler,
+    FieldType, NotSerde, ReadFuture, ReturnsResult, WireError, WireField, WireFieldWithMap, WireOutcome, WireValue,
+    read_handler, write_handler,
 };
 pub use crate::actor::invocation::{
     DeferredErr, ErrByDebug, ErrByDisplay, ErrByName, ErrMasked, ErrText, ErrUnmasked, NoError, Replied, drop_err,

@@ -16,5 +16,8 @@ pub use crate::node::{
 };
 pub use crate::raft::GroupStatus;
 
+// casty's own tests and benches replace the network, and compute the places of entities.
 #[doc(hidden)]
-pub use crate::compat::cluster::*;
+pub use crate::entity::{SLOTS, shard_of, slot_of};
+#[doc(hidden)]
+pub use crate::net::{ClusterError, Halves, Kind, Listener, NAME_BYTES_MAX, Net, Stream, TcpNet, Timings};

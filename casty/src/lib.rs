@@ -29,8 +29,6 @@ mod client;
 pub mod cluster;
 #[doc(hidden)]
 pub mod codec;
-#[cfg(feature = "cluster")]
-mod compat;
 #[cfg(feature = "config")]
 pub mod config;
 #[cfg(feature = "cluster")]
@@ -71,13 +69,6 @@ pub use actor::{
 };
 pub use base::{BoxError, EntityId, GroupId, NodeId};
 pub use codec::described::SelfDescribing;
-// The compiler shows the first name that an item has here. Without this line, its errors would show the names of the first release.
-#[cfg(feature = "cluster")]
-#[doc(hidden)]
-pub use cluster::{Durability, Entities, EntityTypeError, NodeConfig, StartEntities};
-#[cfg(feature = "cluster")]
-#[doc(hidden)]
-pub use compat::{front::*, sharding};
 
 pub use casty_macros::{actor, flow, handler, message, persistent};
 

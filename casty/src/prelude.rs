@@ -7,8 +7,5 @@ pub use crate::actor::{
 pub use crate::base::{BoxError, EntityId};
 #[cfg(feature = "cluster")]
 pub use crate::cluster::{Durability, Entities, EntityRef, Node, NodeConfig, Tls};
-#[cfg(feature = "cluster")]
-#[doc(hidden)]
-pub use crate::compat::front::{ClusterConfig, Replication, Sharded};
 pub use crate::state::EventSourced;
 pub use crate::{actor, handler, message, persistent};

@@ -1,6 +1,6 @@
 //! Local actors: references, mailboxes, the loop that runs an actor, and the [`ActorSystem`] that owns the actors.
 //!
-//! The items that users need are the traits that the macros implement ([`Actor`], [`Handles`], [`Persistent`]), the context
+//! The items that users need are the traits that the macros implement ([`Actor`], [`Handles`]), the context
 //! of a handler ([`Ctx`]), and what a caller uses ([`ActorRef`], [`Recipient`], [`Request`]). Hidden items support
 //! generated code and the layers above.
 
@@ -89,6 +89,7 @@ pub use self::{
     error::AskFailure,
     life::cell::Local,
     mailbox::MAILBOX_CAPACITY,
+    message::show_message,
     pool::PoolTarget,
     reference::route::{ByteTarget, Routed},
     reference::target::{ActorTarget, Ended, Rejected, RemoteTarget},
@@ -96,14 +97,3 @@ pub use self::{
     system::env::{ASK_TIMEOUT, Env},
     system::shutdown::DRAIN_LIMIT,
 };
-
-// Names and places of the first release.
-#[doc(hidden)]
-pub use self::reference::route::ByteTarget as Route;
-#[doc(hidden)]
-pub use crate::state::{
-    self, Emits, EventSourced, EventsOf, FieldOf, Layout, Migration, OldState, Persistent, Saver, State, StateError,
-    StateMismatch,
-};
-#[doc(hidden)]
-pub use message::show_message;

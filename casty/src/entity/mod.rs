@@ -73,8 +73,8 @@ pub(crate) use router::{CallCount, FailureKind, LOOK_UP_NAME, LOOK_UP_TAG, SentC
 pub(crate) use router::{Router, RouterSettings};
 pub(crate) use settings::EntityOptions;
 pub(crate) use settings::MAP_BYTES_MAX;
-pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
-pub(crate) use shard::{group_of, home_of};
+pub(crate) use shard::{GROUPS_PER_NODE, group_of, home_of};
+pub use shard::{SLOTS, shard_of, slot_of};
 pub(crate) use steering::{AnnouncedBuild, Steering};
 pub use tracer::Propagator;
 pub(crate) use tracer::Tracer;

@@ -9,7 +9,7 @@ pub const SLOTS: u32 = 4096;
 
 /// The number of data groups for each founder of a cluster whose groups may not be able to split: one of its founders runs casty 0.1.0,
 /// or has `level_max(0)`. Other clusters start with [fewer groups](crate::cluster::NodeConfig::groups).
-pub const GROUPS_PER_NODE: usize = 4;
+pub(crate) const GROUPS_PER_NODE: usize = 4;
 
 /// Returns the shard of an entity, in `0..shards`.
 pub fn shard_of(entity: &str, shards: u32) -> u32 {

@@ -89,7 +89,7 @@ pub enum ClusterError {
 /// An error of queueing a frame. No part of the frame was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum SendFailure {
+pub(crate) enum SendFailure {
     /// There is no link to the peer at the moment.
     #[error("cannot send: there is no link to the node; wait for `PeerEvent::LinkUp`")]
     NotConnected,

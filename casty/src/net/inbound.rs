@@ -9,8 +9,8 @@ use crate::net::wire::{Kind, Member};
 /// Receives the frames and the events of all links of a node. The methods must not block, because each frame waits
 /// until the frame before it was handled.
 ///
-/// The methods may be called before [`Cluster::start`](super::Cluster::start) has returned.
-pub trait Inbound: Send + Sync + 'static {
+/// The methods may be called before [`Listening::start`](super::Listening::start) has returned.
+pub(crate) trait Inbound: Send + Sync + 'static {
     /// Handles a frame from the node `from`.
     ///
     /// Each lane of a link has its own reader, which calls this method in the order of the lane's frames. There is no
@@ -64,7 +64,7 @@ pub trait Inbound: Send + Sync + 'static {
 /// An event of a link or of the membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum PeerEvent {
+pub(crate) enum PeerEvent {
     /// The link with the node is open: frames can be sent to the node, and it can answer.
     LinkUp(NodeKey),
     /// The link with the node broke. Frames that were queued for the node are lost, and frames that it sent may be

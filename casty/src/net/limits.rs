@@ -4,11 +4,11 @@ use super::wire::FRAME_BYTES_MAX;
 
 /// The number of bytes that may wait for one peer on the bulk lane. An empty lane accepts one frame of any allowed
 /// size.
-pub const BULK_BYTES_MAX: usize = 64 << 20;
+pub(crate) const BULK_BYTES_MAX: usize = 64 << 20;
 
 /// The number of bytes that may wait for one peer on the control lane. An empty lane accepts one frame of any allowed
 /// size.
-pub const CONTROL_BYTES_MAX: usize = 16 << 20;
+pub(crate) const CONTROL_BYTES_MAX: usize = 16 << 20;
 
 /// Frames are written in batches. A batch is complete once it has at least this many bytes.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;

@@ -1,6 +1,6 @@
 //! Links between nodes, and the membership of the cluster.
 //!
-//! [`Cluster::start`] listens on an address, asks the seeds for the other nodes, and keeps a link with every member. A
+//! A [`Cluster`] [listens](Listening) on an address, asks the seeds for the other nodes, and keeps a link with every member. A
 //! link is two connections, one for each [`Lane`], so that votes and heartbeats never wait for bulk data. Two protocols
 //! use these links: the membership protocol of this module (SWIM), and the frames that the layers above
 //! [send](Cluster::send).
@@ -34,7 +34,6 @@ pub(crate) mod wire;
 mod wrong_secrets;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -45,19 +44,21 @@ use tokio::time::timeout;
 pub use self::discovery::{Discovery, DnsDiscovery};
 #[cfg(feature = "dns-srv")]
 pub use self::discovery::{SrvDiscovery, SrvError};
-pub use self::error::{ClusterError, SendFailure};
-pub use self::inbound::{Inbound, PeerEvent};
-pub use self::limits::{BULK_BYTES_MAX, CONTROL_BYTES_MAX};
+pub use self::error::ClusterError;
+pub(crate) use self::error::SendFailure;
+pub(crate) use self::inbound::{Inbound, PeerEvent};
 #[cfg(any(test, feature = "testkit"))]
 pub use self::memory::MemoryNet;
-pub use self::settings::{Compression, Settings, Timings};
+pub(crate) use self::settings::Settings;
+pub use self::settings::{Compression, Timings};
 pub use self::sockets::{Halves, Listener, Net, Stream, TcpNet};
-pub use self::transport::Lane;
+pub(crate) use self::transport::Lane;
 pub(crate) use self::trust::tls::CertificateState;
 #[cfg(feature = "config")]
 pub(crate) use self::trust::tls::pem;
 pub use self::trust::{Tls, TlsError};
-pub use self::wire::{Kind, Member, NAME_BYTES_MAX, Role, SECRET_BYTES_MIN, Secret};
+pub(crate) use self::wire::Secret;
+pub use self::wire::{Kind, Member, NAME_BYTES_MAX, Role};
 pub(crate) use self::wrong_secrets::WrongSecrets;
 
 pub(crate) use self::gateway::GatewayLink;
@@ -82,24 +83,15 @@ const LEAVE_MAX: Duration = Duration::from_secs(1);
 
 /// A node's membership in a cluster. Dropping it ends the membership without notifying the other nodes, as a crash
 /// does.
-pub struct Cluster {
+///
+/// It keeps its [`Inbound`] until then. To avoid a cycle, that must hold the `Cluster` weakly.
+pub(crate) struct Cluster {
     mesh: Arc<Mesh>,
 }
 
 impl Cluster {
-    /// Listens on the configured address and starts to look for the other nodes. Does not wait for any of them.
-    ///
-    /// The `Cluster` keeps `inbound` until it is dropped. To avoid a cycle, `inbound` must hold the `Cluster` weakly.
-    pub fn start(
-        settings: Settings,
-        net: Arc<dyn Net>,
-        inbound: Arc<dyn Inbound>,
-    ) -> BoxFuture<'static, Result<Arc<Self>, ClusterError>> {
-        async move { Listening::begin(settings, net).await?.start(inbound, |cluster| cluster) }.boxed()
-    }
-
     /// Returns this node, as it started. Other nodes may know it with a higher `bump`.
-    pub fn me(&self) -> &Member {
+    pub(crate) fn me(&self) -> &Member {
         &self.mesh.me
     }
 
@@ -158,22 +150,22 @@ impl Cluster {
     }
 
     /// Returns the members that are believed to be alive, including this node, ordered by id.
-    pub fn members(&self) -> Vec<Member> {
+    pub(crate) fn members(&self) -> Vec<Member> {
         self.mesh.view.borrow().to_vec()
     }
 
     /// Returns a receiver that follows the list of members.
-    pub fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Arc<[Member]>> {
         self.mesh.view.subscribe()
     }
 
     /// Returns the member with this key if it is believed to be alive.
-    pub fn member(&self, key: NodeKey) -> Option<Member> {
+    pub(crate) fn member(&self, key: NodeKey) -> Option<Member> {
         self.mesh.view.borrow().iter().find(|member| member.key == key).cloned()
     }
 
     /// Returns whether the node with this key is believed to be alive.
-    pub fn is_member(&self, key: NodeKey) -> bool {
+    pub(crate) fn is_member(&self, key: NodeKey) -> bool {
         self.mesh.view.borrow().iter().any(|member| member.key == key)
     }
 
@@ -186,7 +178,7 @@ impl Cluster {
     /// # Errors
     ///
     /// If this fails, nothing was queued.
-    pub fn send(
+    pub(crate) fn send(
         &self,
         to: NodeKey,
         lane: Lane,
@@ -220,7 +212,7 @@ impl Cluster {
 
     /// Returns whether this key belongs to a known client. A client is known once it has connected to this node or has
     /// sent a frame through another node, until it counts as [gone](PeerEvent::ClientGone).
-    pub fn is_client(&self, key: NodeKey) -> bool {
+    pub(crate) fn is_client(&self, key: NodeKey) -> bool {
         self.mesh.clients.is_known(key)
     }
 
@@ -250,7 +242,7 @@ impl Cluster {
     }
 
     /// Waits until the bulk lane to the node has room again after [`SendFailure::Full`], or until the link is closed.
-    pub fn room(&self, to: NodeKey) -> impl Future<Output = ()> + Send + 'static {
+    pub(crate) fn room(&self, to: NodeKey) -> impl Future<Output = ()> + Send + 'static {
         let mesh = self.mesh.clone();
         async move {
             match mesh.links.is_open(to) {
@@ -262,7 +254,7 @@ impl Cluster {
 
     /// Returns whether there is a link with the node, so that it can receive a frame and answer. If the link breaks
     /// later, a [`PeerEvent::LinkDown`] follows.
-    pub fn is_linked(&self, to: NodeKey) -> bool {
+    pub(crate) fn is_linked(&self, to: NodeKey) -> bool {
         self.mesh.links.is_open(to) || self.mesh.clients.is_linked(to, |peer| self.mesh.links.is_open(peer))
     }
 
@@ -283,15 +275,9 @@ impl Cluster {
         self.mesh.links.get(peer)?.allowed_level()
     }
 
-    /// Returns how many packets of the membership protocol were dropped so far, because they were invalid or arrived
-    /// faster than they were read.
-    pub fn gossip_errors(&self) -> u64 {
-        self.mesh.gossip_errors.load(Ordering::Relaxed)
-    }
-
     /// Leaves the cluster: notifies the other nodes, writes the queued frames, closes all links, and ends every task.
     /// This takes about a second at most. `Inbound` is not called afterwards.
-    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+    pub(crate) fn shutdown(&self) -> BoxFuture<'_, ()> {
         async move {
             let (done, notified) = oneshot::channel();
             let leave = async {

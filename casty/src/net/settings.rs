@@ -11,7 +11,7 @@ use crate::net::wire::{Access, Labels, Member, NAME_BYTES_MAX, Role, Secret, Ver
 /// The settings with which a node takes part in a cluster.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
-pub struct Settings {
+pub(crate) struct Settings {
     /// The name of the cluster. Nodes of other clusters are refused.
     pub cluster_name: String,
     /// The address to listen on, as `host:port`. Port 0 selects a free port.
@@ -121,7 +121,7 @@ pub struct Timings {
 impl Settings {
     /// Creates the settings of a node of the cluster `cluster_name` that listens on `bind`, has no seeds, and is in its
     /// first incarnation. Set `tls`, `secret`, or both before you start it.
-    pub fn new(cluster_name: impl Into<String>, bind: impl Into<String>) -> Self {
+    pub(crate) fn new(cluster_name: impl Into<String>, bind: impl Into<String>) -> Self {
         Self {
             cluster_name: cluster_name.into(),
             bind: bind.into(),

@@ -11,7 +11,7 @@ use crate::state::Persistent;
 /// cannot have events. `get_state` runs after every handler that may change the state, so it should be cheap.
 ///
 /// ```
-/// use casty::actor::State;
+/// use casty::state::State;
 /// use casty::prelude::*;
 ///
 /// struct Thermometer {

@@ -25,7 +25,7 @@ pub(super) type SaveDefault = fn(&str, &mut Saver<'_>) -> Result<(), EncodeError
 /// renamed under its new name, and a field that it has added with its default.
 ///
 /// ```
-/// use casty::actor::OldState;
+/// use casty::state::OldState;
 /// use casty::prelude::*;
 ///
 /// // Version 1 stored euros.

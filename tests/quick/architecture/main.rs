@@ -45,7 +45,6 @@ const FRONT: &[&str] = &[
     "admin",
     "archive",
     "cluster",
-    "compat",
     "data",
     "durable",
     "guide",

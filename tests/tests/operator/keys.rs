@@ -77,7 +77,6 @@ const OTHER_SETTERS: &[(&str, Result<&str, &str>)] = &[
     ("client_secret", Ok("client_secret_file")),
     ("second_secret", Ok("second_secret_file")),
     ("second_client_secret", Ok("second_client_secret_file")),
-    ("replication", Err("the earlier name of `durability`")),
     ("incarnation", Err("it must differ for each start")),
     ("rng_seed", Err("only tests repeat random numbers")),
     ("time_of_day", Err("only tests run at another time")),

@@ -120,9 +120,6 @@ pub trait ReturnsResult {}
 #[diagnostic::do_not_recommend]
 impl<T, E> ReturnsResult for Result<T, E> {}
 
-/// Only the macros of earlier releases implement this trait.
-pub trait Checked {}
-
 /// Replaces the serde code of a message that has a field without serde support. Such a program does not compile.
 pub trait NotSerde: Sized {
     /// Returns an error.

@@ -36,13 +36,6 @@ pub use self::streaming::{Flowing, Outflow, STREAM_WINDOW, TooManyStreams};
 pub use self::topic_error::ClusterTopicError;
 pub use self::wire::Addressed;
 
-/// Names of the first release.
-#[doc(hidden)]
-pub use self::{
-    entities::EntityRoutes as Entities, export::ExportError as Untold, exported::InboundMessage as Parcel,
-    exported::MessageError as Unread,
-};
-
 /// The most unacknowledged messages that one node may have sent to one actor of another node. With this limit, a sender
 /// waits for the actor's mailbox and not only for the network.
 pub const WINDOW: u64 = 1024;

@@ -14,7 +14,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::support::{DEADLINE, Node, Seen, full_mesh, settings, tcp};
-use crate::net::{BULK_BYTES_MAX, Kind, Lane, Listener, Net, PeerEvent, SendFailure, Stream, TcpNet};
+use crate::net::limits::BULK_BYTES_MAX;
+use crate::net::{Kind, Lane, Listener, Net, PeerEvent, SendFailure, Stream, TcpNet};
 
 /// The number of bytes that a slow connection accepts before it blocks.
 const NARROW_BYTES: usize = 4 << 20;

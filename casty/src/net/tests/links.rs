@@ -259,6 +259,6 @@ async fn invalid_gossip_is_counted_and_harmless() {
     nodes[1].until("the frame after the noise", frame(a, Kind::NODE)).await;
     let down = |seen: &Seen| matches!(seen, Seen::Event(PeerEvent::MemberDown(_))).then_some(());
     assert_eq!(nodes[2].within(DEADLINE, down).await, None);
-    assert_eq!(nodes[1].cluster.gossip_errors(), 35);
+    assert_eq!(nodes[1].cluster.mesh.gossip_errors.load(std::sync::atomic::Ordering::Relaxed), 35);
     assert_eq!(nodes[1].cluster.members().len(), 3);
 }

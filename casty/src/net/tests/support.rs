@@ -26,6 +26,18 @@ use crate::net::wire::{HandshakeError, Hello, Versions};
 use crate::net::{
     Cluster, GatewayLink, Inbound, Kind, Listener, Member, Net, PeerEvent, Secret, Settings, Stream, TcpNet, Tls,
 };
+use crate::net::{ClusterError, Listening};
+
+impl Cluster {
+    /// Listens, and starts to look for the other nodes.
+    pub(crate) async fn start(
+        settings: Settings,
+        net: Arc<dyn Net>,
+        inbound: Arc<dyn Inbound>,
+    ) -> Result<Arc<Self>, ClusterError> {
+        Listening::begin(settings, net).await?.start(inbound, |cluster| cluster)
+    }
+}
 
 pub(super) const DEADLINE: Duration = Duration::from_secs(15);
 

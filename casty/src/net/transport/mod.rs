@@ -31,7 +31,7 @@ pub(super) use failure_log::FailureLog;
 pub(super) use keep::{Connector, keep, look_for};
 pub(super) use links::Links;
 pub(super) use listen::listen;
-pub use outbox::Lane;
+pub(crate) use outbox::Lane;
 pub(crate) use outbox::LinkLoad;
 pub(super) use outbox::{Bounds, Order, Outbox};
 pub(super) use peers::PeerTable;

@@ -16,7 +16,7 @@ pub(crate) use handshake::{
     ASKING, Access, Channel, Exchange, Features, HANDSHAKE_BYTES_MAX, Hello, NONCE_BYTES, Nonce, PREFACE_FRAME_BYTES,
     Preface, Purpose, Reason, Side, Terms, Versions,
 };
-pub use handshake::{SECRET_BYTES_MIN, Secret};
+pub(crate) use handshake::{SECRET_BYTES_MIN, Secret};
 pub use kind::Kind;
 pub(crate) use labels::Labels;
 pub(crate) use member::{AVOID_LEADING_KEY, ZONE_KEY};

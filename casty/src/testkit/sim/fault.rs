@@ -97,29 +97,25 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// The kinds of faults of release 0.1.0. Use [`each`](Self::each) for all kinds.
-    pub const ALL: [Self; 16] = [
-        Self::Crash,
-        Self::PowerLoss,
-        Self::Blackout,
-        Self::Halves,
-        Self::Bridge,
-        Self::OneWay,
-        Self::Deaf,
-        Self::Mute,
-        Self::SlowLink,
-        Self::BrokenConnections,
-        Self::Pause,
-        Self::Freeze,
-        Self::ClockJump,
-        Self::SlowDisk,
-        Self::Leave,
-        Self::FailedDisk,
-    ];
-
     /// Iterates over all kinds of faults.
     pub fn each() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([
+        [
+            Self::Crash,
+            Self::PowerLoss,
+            Self::Blackout,
+            Self::Halves,
+            Self::Bridge,
+            Self::OneWay,
+            Self::Deaf,
+            Self::Mute,
+            Self::SlowLink,
+            Self::BrokenConnections,
+            Self::Pause,
+            Self::Freeze,
+            Self::ClockJump,
+            Self::SlowDisk,
+            Self::Leave,
+            Self::FailedDisk,
             Self::NewName,
             Self::LeaveDuringPause,
             Self::ClockDifference,
@@ -138,7 +134,8 @@ impl FaultKind {
             Self::NarrowLink,
             Self::SlowLookups,
             Self::WrongTime,
-        ])
+        ]
+        .into_iter()
     }
 
     /// Whether the fault can only occur in, or only be survived by, a cluster with disks.

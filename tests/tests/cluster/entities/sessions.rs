@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use casty::GroupId;
 use casty::cluster::{Client, Entities, Kind, Node};
-use casty::sharding::{SLOTS, shard_of};
+use casty::cluster::{SLOTS, shard_of};
 use casty_tests::bank::{Account, Deposit, GetBalance};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, node, ready};
 use casty_tests::fixtures::unpack;

@@ -57,7 +57,7 @@ async fn the_next_instance_starts_after_on_stop_and_only_its_callers_wait() {
     let mut cluster = Cluster::start(3).await;
     let holder = cluster.node(0).singleton::<Leaseholder>("leaseholder").start().await.unwrap();
     assert_eq!(holder.count(Count).await, Ok(1));
-    let slot = casty::sharding::slot_of("leaseholder", 0);
+    let slot = casty::cluster::slot_of("leaseholder", 0);
     let home_group = casty::GroupId(1 + (slot % cluster.node(0).leaders().len() as u32) as u16);
     let home = cluster.leader_of(home_group, 0).await;
     let caller = cluster.other_than(&[home]);

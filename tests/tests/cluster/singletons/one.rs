@@ -15,7 +15,7 @@ async fn home(cluster: &Cluster, name: &str, seen_by: usize) -> (GroupId, usize)
         matches!(sharded, Err(EntityTypeError::Conflict { .. })),
         "a singleton's name cannot be used for an entity type: {sharded:?}"
     );
-    let slot = casty::sharding::slot_of(name, 0);
+    let slot = casty::cluster::slot_of(name, 0);
     let groups = cluster.node(seen_by).leaders().len() as u32;
     let group = GroupId(1 + (slot % groups) as u16);
     (group, cluster.leader_of(group, seen_by).await)

@@ -80,7 +80,7 @@ async fn shut_down_during_a_split(name: &'static str, again: bool) {
     let cluster = Cluster::start_with(1, |config| config.groups(2)).await;
     let node = cluster.node(0);
     node.singleton::<Tenant>(name).start().await.unwrap().wake().await.unwrap();
-    let home = GroupId(1 + (casty::sharding::slot_of(name, 0) % 2) as u16);
+    let home = GroupId(1 + (casty::cluster::slot_of(name, 0) % 2) as u16);
     let tenants = cluster.entities::<Tenant>("tenant").await.remove(0);
     let other = (0..).map(|number| format!("{name}-{number}")).find(|id| tenants.group_of(id) != home).unwrap();
     tenants.entity(&*other).wake().await.unwrap();

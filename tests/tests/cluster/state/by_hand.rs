@@ -1,7 +1,7 @@
 //! Tests custom `State` implementations, and fields that are rebuilt after a restore.
 
-use casty::actor::state;
 use casty::prelude::*;
+use casty::state;
 use casty::state::State;
 use casty_tests::cluster::Cluster;
 

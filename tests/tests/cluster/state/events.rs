@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use casty::AskError;
-use casty::actor::state;
 use casty::cluster::Entities;
 use casty::cluster::Kind;
 use casty::codec::{encode, tag};
 use casty::prelude::*;
+use casty::state;
 use casty::state::{OldState, Persistent, StateError};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 

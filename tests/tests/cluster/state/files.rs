@@ -4,9 +4,9 @@ use std::io;
 use std::sync::Arc;
 
 use casty::GroupId;
-use casty::actor::state;
+use casty::cluster::{shard_of, slot_of};
 use casty::prelude::*;
-use casty::sharding::{shard_of, slot_of};
+use casty::state;
 use casty::state::OldState;
 use casty::storage::{Change, LogStore, MemoryState, MemoryStores, StateStore, Stores};
 use casty_tests::cluster::{Cluster, DEADLINE};

@@ -1,7 +1,7 @@
 //! Tests how state from an earlier version of a program is read.
 
-use casty::actor::state;
 use casty::prelude::*;
+use casty::state;
 use casty::state::{OldState, Persistent, StateError};
 
 /// The state of version 1.

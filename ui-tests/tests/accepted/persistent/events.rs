@@ -1,9 +1,9 @@
 //! Events are applied, and events of older versions are converted first. An event-sourced entity can also name its persistent
 //! fields.
 
-use casty::actor::state;
 use casty::codec::encode;
 use casty::prelude::*;
+use casty::state;
 use casty::state::Persistent;
 
 #[message]

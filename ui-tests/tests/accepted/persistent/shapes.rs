@@ -1,7 +1,7 @@
 //! Restoring replaces only the persistent fields, and damaged bytes do not change anything.
 
-use casty::actor::state;
 use casty::persistent;
+use casty::state;
 use casty::state::Persistent;
 
 #[persistent(limit, name)]

@@ -27,7 +27,7 @@ const SPARE_BUFFERS_MAX: usize = 3;
 /// A lane of a link. Frames of one lane keep their order, except that a large [`REPLY`](Kind::REPLY) may be overtaken. There is no
 /// order between the lanes, and neither waits for the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Lane {
+pub(crate) enum Lane {
     /// Urgent frames: heartbeats, votes, gossip, and control messages between nodes.
     Control,
     /// All other frames.

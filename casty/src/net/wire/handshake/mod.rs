@@ -45,7 +45,7 @@ mod tests;
 pub(crate) use exchange::{Access, Channel, Exchange, Side};
 pub(crate) use messages::{ASKING, Hello, Purpose, Reason};
 pub(crate) use preface::{NONCE_BYTES, Nonce, PREFACE_FRAME_BYTES, Preface};
-pub use secret::{SECRET_BYTES_MIN, Secret};
+pub(crate) use secret::{SECRET_BYTES_MIN, Secret};
 pub(crate) use terms::{Features, Terms, Versions};
 
 /// The greatest size of a frame during the handshake.

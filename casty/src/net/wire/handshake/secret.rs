@@ -6,25 +6,25 @@ use ring::hmac;
 
 /// The smallest length of a secret, in bytes. Anyone who records a handshake without TLS can test guesses offline, and
 /// would find a short secret.
-pub const SECRET_BYTES_MIN: usize = 16;
+pub(crate) const SECRET_BYTES_MIN: usize = 16;
 
 /// The secret that the nodes of a cluster share. Nodes prove that they know it and never send it. `Debug` does not show
 /// it.
 #[derive(Clone)]
-pub struct Secret {
+pub(crate) struct Secret {
     key: hmac::Key,
     bytes: usize,
 }
 
 impl Secret {
     /// Creates a secret. Choose it at random, for example with `openssl rand -base64 32`.
-    pub fn new(secret: impl AsRef<[u8]>) -> Self {
+    pub(crate) fn new(secret: impl AsRef<[u8]>) -> Self {
         let secret = secret.as_ref();
         Self { key: hmac::Key::new(hmac::HMAC_SHA256, secret), bytes: secret.len() }
     }
 
     /// Returns the length of the secret, in bytes.
-    pub fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 

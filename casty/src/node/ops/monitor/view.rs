@@ -276,7 +276,7 @@ pub enum GroupKind {
     /// The nodes, the placements and the entity types of the cluster.
     Meta,
     /// Entities. In JSON, this is `entities`.
-    // A second item named `Entities` would make the compiler's errors call the handle by its old name.
+    // A second item named `Entities` would make the compiler's errors show the handle with its whole path.
     #[serde(rename = "entities")]
     Data,
     /// A state machine of the program.
