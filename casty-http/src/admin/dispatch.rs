@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use http::Method;
 use http::request::Parts;
-use serde_json::Value;
 
 use super::Shared;
 use super::access::Needs;
@@ -13,7 +11,7 @@ use super::audit::{Audit, Request};
 use super::call::{Answer, Call, to_the_end};
 use super::pages::unknown_path;
 use super::routes::{Input, Route};
-use crate::body::{invalid, parse_json, read_json, read_lines};
+use crate::body::{invalid, read_json, read_lines};
 use crate::problem::{Kind, Problem};
 use crate::tokens::Role;
 
@@ -35,7 +33,7 @@ impl Shared {
 
         let body = match route.input {
             Input::Query => Vec::new(),
-            Input::Json | Input::JsonOrArray(_) => read_json(&head.headers, body, &self.budget).await?,
+            Input::Json => read_json(&head.headers, body, &self.budget).await?,
             Input::Lines(bytes_max) => read_lines(&head.headers, body, &self.budget, bytes_max).await?,
         };
         let call = Call {
@@ -63,9 +61,10 @@ impl Shared {
         call.permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
 
         // JSON lines may have hidden values, so only their query is logged.
-        let has_json = matches!(route.input, Input::Json | Input::JsonOrArray(_));
+        let has_json = matches!(route.input, Input::Json);
         if has_json && call.body.trim_ascii_start().starts_with(b"[") {
-            call.body = name_arguments(route.input, &call.body)?;
+            // serde would take the arguments by their position, and the audit record would lack their names.
+            return Err(invalid("the body", "it is an array", "send an object"));
         }
         let request = Request::new(call.operator.clone(), &call.head, call.body.clone(), has_json, route.audited)?;
         request.log(route.path);
@@ -83,16 +82,4 @@ impl Shared {
         })
         .await
     }
-}
-
-/// Turns an array of arguments into an object, so that the handler and the audit record read the same arguments.
-fn name_arguments(input: Input, array: &[u8]) -> Result<Bytes, Problem> {
-    let refusal = || invalid("the body", "it is an array that does not fit the route", "send an object");
-    let Input::JsonOrArray(names) = input else { return Err(refusal()) };
-    let values: Vec<Value> = parse_json(array)?;
-    if values.len() != names.len() {
-        return Err(refusal());
-    }
-    let object: Value = names.iter().copied().zip(values).collect();
-    Ok(object.to_string().into())
 }

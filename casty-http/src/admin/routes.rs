@@ -4,7 +4,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::Method;
 
-use self::Input::{Json, JsonOrArray, Lines};
+use self::Input::{Json, Lines};
 use super::access::Needs::{self, AnyExportRole, AtLeast, MetricsRole, NoToken};
 use super::audit::Audited::{self, Always, IfPossible, Never, UnlessDry};
 use super::audit::Targets::{Erased, InLines, InRuns, Named, OfHandlers, OfKeys, WholeType};
@@ -28,9 +28,9 @@ static ROUTES: &[Route] = &[
     get("/api/v1/chart", AtLeast(View), &cluster::chart),
     get("/api/v1/can-stop", AtLeast(View), &cluster::can_stop),
     get("/api/v1/audit", AtLeast(Inspect), &audit::list),
-    post("/api/v1/leave", AtLeast(Operate), JsonOrArray(&["node"]), IfPossible, &cluster::leave),
-    post("/api/v1/remove", AtLeast(Operate), JsonOrArray(&["node"]), IfPossible, &cluster::remove),
-    post("/api/v1/remove-machine", AtLeast(Operate), JsonOrArray(&["name"]), Always(Named), &cluster::remove_machine),
+    post("/api/v1/leave", AtLeast(Operate), Json, IfPossible, &cluster::leave),
+    post("/api/v1/remove", AtLeast(Operate), Json, IfPossible, &cluster::remove),
+    post("/api/v1/remove-machine", AtLeast(Operate), Json, Always(Named), &cluster::remove_machine),
     // Canaries and pauses
     get("/api/v1/canary", AtLeast(View), &controls::check_canary),
     post("/api/v1/canary/start", AtLeast(Operate), Json, Always(Named), &controls::start_canary),
@@ -44,7 +44,7 @@ static ROUTES: &[Route] = &[
     get("/api/v1/entity", AtLeast(Inspect), &entities::show),
     get("/api/v1/export", AnyExportRole, &data::export),
     post("/api/v1/import", AtLeast(Repair), Lines(IMPORT_BYTES_MAX), UnlessDry(InLines), &data::import),
-    post("/api/v1/delete", AtLeast(Repair), JsonOrArray(&["type", "id"]), Always(Named), &entities::delete),
+    post("/api/v1/delete", AtLeast(Repair), Json, Always(Named), &entities::delete),
     post("/api/v1/erase", AtLeast(Repair), Json, UnlessDry(Erased), &erase::erase),
     post("/api/v1/compact", AtLeast(Operate), Json, IfPossible, &erase::compact),
     // Runs and stuck work
@@ -55,20 +55,14 @@ static ROUTES: &[Route] = &[
     post("/api/v1/cancel-runs", AtLeast(Operate), Json, Always(InRuns), &runs::cancel_runs),
     post("/api/v1/skip-undo", AtLeast(Operate), Json, Always(Named), &runs::skip_undo),
     get("/api/v1/stuck", AtLeast(Inspect), &stuck::list),
-    post("/api/v1/retry", AtLeast(Operate), JsonOrArray(&["key", "keys"]), Always(OfKeys), &stuck::retry),
-    post("/api/v1/discard", AtLeast(Operate), JsonOrArray(&["key", "keys"]), Always(OfKeys), &stuck::discard),
+    post("/api/v1/retry", AtLeast(Operate), Json, Always(OfKeys), &stuck::retry),
+    post("/api/v1/discard", AtLeast(Operate), Json, Always(OfKeys), &stuck::discard),
     post("/api/v1/abort-handlers", AtLeast(Operate), Json, Always(OfHandlers), &hung::abort),
     // Backups
-    post("/api/v1/backup", AtLeast(Operate), JsonOrArray(&[]), Never, &backups::start),
-    post("/api/v1/download-backup", AtLeast(Export), JsonOrArray(&[]), Never, &download::start),
+    post("/api/v1/backup", AtLeast(Operate), Json, Never, &backups::start),
+    post("/api/v1/download-backup", AtLeast(Export), Json, Never, &download::start),
     post("/api/v1/backup-copy", AtLeast(Export), Json, Never, &download::confirm),
-    post(
-        "/api/v1/put-back",
-        AtLeast(Repair),
-        JsonOrArray(&["type", "id", "backup"]),
-        UnlessDry(Named),
-        &put_back::from_backup,
-    ),
+    post("/api/v1/put-back", AtLeast(Repair), Json, UnlessDry(Named), &put_back::from_backup),
     // The archive
     get("/api/v1/archive/timelines", AtLeast(Inspect), &archive::list),
     get("/api/v1/archive/written", AtLeast(Inspect), &archive::written),
@@ -108,8 +102,6 @@ pub(super) enum Input {
     Query,
     /// A JSON object with the arguments.
     Json,
-    /// The same, or an array with the values of these arguments. Only routes that were released with it accept that.
-    JsonOrArray(&'static [&'static str]),
     /// JSON lines of up to this many bytes. The arguments are in the query.
     Lines(usize),
 }

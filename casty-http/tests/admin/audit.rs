@@ -102,8 +102,8 @@ async fn a_change_shows_at_its_entity_with_its_author_and_without_its_values() {
     assert_eq!(entry["entities"], changed);
     assert!(changes["is_current"] == true && !changes.to_string().contains("987654321"), "{changes}");
 
-    assert_eq!(desk.post("delete", json!(["quentin"])).await.status, 400);
-    desk.post("delete", json!(["account", "quentin"])).await.ok();
+    assert_eq!(desk.post("delete", json!(["account", "quentin"])).await.status, 400);
+    desk.post("delete", json!({ "type": "account", "id": "quentin" })).await.ok();
     assert!(desk.get("entity?type=account&id=quentin").await.detail().contains("repairer has run `delete`"));
     assert_eq!(teller.numbers("by=repairer").await, [3, 2, 1]);
     assert_eq!(teller.numbers("type=account&id=quentin").await, [3, 1]);

@@ -56,9 +56,6 @@ pub(crate) struct Options {
     /// With --seed: print only the report of a violation, or else the simulated milliseconds
     #[arg(long, hide = true, requires = "seed")]
     worker: bool,
-    /// Run every n-th seed in this process, and print each result, as the workers of 0.1.0 did
-    #[arg(long, hide = true, value_name = "N")]
-    every: Option<u64>,
 }
 
 /// What happens in a run.
@@ -119,7 +116,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     match options.seed {
         Some(seed) if options.worker => run_worker(options, seed),
         Some(seed) => run_one(options, seed),
-        None => options.every.map_or_else(|| search(options), |every| run_every(options, every)),
+        None => search(options),
     }
 }
 
@@ -152,23 +149,6 @@ fn run_worker(options: &Options, seed: u64) -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-fn run_every(options: &Options, every: u64) -> ExitCode {
-    for seed in (options.from..options.from + options.seeds).step_by(every.max(1) as usize) {
-        let has_reader = match options.simulate(seed) {
-            Ok(passed) => show(format_args!("passed {}\n", passed.lasted.as_millis())),
-            Err(failure) => {
-                failure.to_string().lines().for_each(|line| say(format_args!("| {line}")));
-                show(format_args!("failed {seed}\n"))
-            }
-        };
-        if !has_reader {
-            // The process that has started this one has ended.
-            break;
-        }
-    }
-    ExitCode::SUCCESS
 }
 
 /// Runs each seed in a process of its own. So a run that hangs or crashes is reported with its seed, and the others go on.
