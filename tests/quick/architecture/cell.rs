@@ -51,9 +51,11 @@ fn no_error_of_the_ledger_or_the_cell_is_a_sentence() {
 }
 
 #[test]
-fn the_task_of_a_cell_has_one_impl_and_private_fields_without_flags() {
-    assert_eq!(lines_in("", |line| line.starts_with("impl CellTask")), ["cell/task.rs: impl CellTask {"]);
-    let source = fs::read_to_string(root().join("cell/task.rs")).unwrap();
+fn the_task_of_a_cell_stays_in_its_folder_and_has_private_fields_without_flags() {
+    let is_impl = |line: &str| line.starts_with("impl CellTask");
+    assert_eq!(lines_in("", is_impl), lines_in("cell/task/", is_impl));
+
+    let source = fs::read_to_string(root().join("cell/task/mod.rs")).unwrap();
     let (_, rest) = source.split_once("struct CellTask {").unwrap();
     let (fields, _) = rest.split_once("\n}").unwrap();
     assert!(!fields.lines().any(|line| line.trim_start().starts_with("pub") || line.ends_with(": bool,")), "{fields}");
