@@ -21,7 +21,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -71,6 +71,8 @@ const RECONNECTED_PERIOD: Duration = Duration::from_millis(10);
 /// A client is also an [`ActorSystem`] for its own actors. It may send references to them in messages. These references work
 /// while the client runs, on the nodes that it has called.
 ///
+/// Clones are cheap handles of the same client. Dropping the last one closes its connection at once.
+///
 /// ```no_run
 /// # use casty::prelude::*;
 /// # #[message] pub struct Deposit { pub amount: u64 }
@@ -88,10 +90,18 @@ const RECONNECTED_PERIOD: Duration = Duration::from_millis(10);
 /// let balance = accounts.entity("user-1").deposit(Deposit { amount: 100 }).await?;
 /// # Ok(()) }
 /// ```
+#[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
     gateway: Arc<GatewayLink>,
-    tasks: JoinSet<()>,
+    running: Arc<RunningClient>,
+}
+
+/// Ends the client when its last clone is dropped.
+struct RunningClient {
+    inner: Arc<Inner>,
+    /// A shutdown holds the lock, so that another one waits for it.
+    tasks: Mutex<JoinSet<()>>,
 }
 
 impl Client {
@@ -171,7 +181,9 @@ impl Client {
             let inner = inner.clone();
             tasks.spawn(OnDrop::new(move || inner.end_with_runtime()).hold().boxed());
         }
-        Self { inner, gateway, tasks }
+
+        let running = Arc::new(RunningClient { inner: inner.clone(), tasks: Mutex::new(tasks) });
+        Self { inner, gateway, running }
     }
 
     /// Finds an entity type that a node has [started](crate::cluster::Node::entities). The look-up waits for a type that does
@@ -247,9 +259,10 @@ impl Client {
     }
 
     /// Stops the client's actors, waits up to ten seconds until the messages are handled that it has sent to entities, sends all
-    /// queued messages, and closes the connection. Asks that still wait for an answer fail.
-    pub fn shutdown(mut self) -> BoxFuture<'static, ShutdownReport> {
+    /// queued messages, and closes the connection. Asks that still wait for an answer fail. This ends all clones of the client.
+    pub fn shutdown(self) -> BoxFuture<'static, ShutdownReport> {
         async move {
+            let mut tasks = self.running.tasks.lock().await;
             let report = self.inner.system.shutdown().await;
             self.inner.router.begin_to_close("the client has been shut down");
             let sends = self.inner.router.open_sends();
@@ -259,7 +272,7 @@ impl Client {
             self.inner.router.close("the client has been shut down");
             self.inner.send_counts();
             self.gateway.shutdown().await;
-            self.tasks.shutdown().await;
+            tasks.shutdown().await;
             report
         }
         .boxed()
@@ -275,7 +288,7 @@ impl Deref for Client {
 }
 
 /// Fails all waiting requests, because nothing can answer them any more.
-impl Drop for Client {
+impl Drop for RunningClient {
     fn drop(&mut self) {
         self.inner.hub.close("the client is gone");
         self.inner.router.close("the client is gone");

@@ -94,17 +94,21 @@ pub use topic::{ClusterTopic, Reached};
 /// A node of a cluster.
 ///
 /// A node is also an [`ActorSystem`], for actors that only this node uses. [`shutdown`](Self::shutdown) stops the node
-/// in order. Dropping the node stops it at once, as a crash does.
+/// in order.
+///
+/// Clones are cheap handles of the same node. Dropping the last one stops the node at once, as a crash does. A clone in one
+/// of the node's own actors is never dropped before that actor stops, so call `shutdown` then.
+#[derive(Clone)]
 pub struct Node {
     inner: Arc<Inner>,
     cluster: Arc<Cluster>,
-    /// The runtime of the node's tasks.
-    runtime: tokio::runtime::Handle,
+    _stop_on_drop: Arc<shutdown::StopOnDrop>,
 }
 
 impl Node {
     fn new(inner: Arc<Inner>, cluster: Arc<Cluster>) -> Self {
-        Self { inner, cluster, runtime: tokio::runtime::Handle::current() }
+        let stop_on_drop = Arc::new(shutdown::StopOnDrop::new(inner.clone(), cluster.clone()));
+        Self { inner, cluster, _stop_on_drop: stop_on_drop }
     }
 
     /// Returns the system of this node's own actors. A `Node` dereferences to it, too.

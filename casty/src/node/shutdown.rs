@@ -1,16 +1,19 @@
 //! Stops a node: in order, on a signal, or as a crash does.
 
 use std::io;
+use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::time::Instant;
 
+use super::inner::Inner;
 use super::{Node, NotReady};
 use crate::actor::{Shutdown, ShutdownReport, on_shutdown_signal};
 use crate::base::{OnDrop, spawn_boxed_on};
 use crate::entity::LAST_SENDS_MAX;
+use crate::net::Cluster;
 
 impl Node {
     /// Waits until the node stops its part in the cluster by itself, and returns the reason. For example, its disk failed or
@@ -133,7 +136,20 @@ impl Node {
 
 /// Stops the node as a crash does: the links close at once, and no other node is notified. The data folder is free a
 /// moment later.
-impl Drop for Node {
+pub(super) struct StopOnDrop {
+    inner: Arc<Inner>,
+    cluster: Arc<Cluster>,
+    /// The runtime of the node's tasks.
+    runtime: Handle,
+}
+
+impl StopOnDrop {
+    pub(super) fn new(inner: Arc<Inner>, cluster: Arc<Cluster>) -> Self {
+        Self { inner, cluster, runtime: Handle::current() }
+    }
+}
+
+impl Drop for StopOnDrop {
     fn drop(&mut self) {
         self.inner.core.readiness().begin_to_stop();
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.

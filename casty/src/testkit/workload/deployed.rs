@@ -55,7 +55,7 @@ impl MapsAndFlows {
     }
 
     /// Runs a client of the maps and indexes and one of the flows, until their surroundings stop them.
-    pub async fn run<S: Surroundings + Sync>(self, node: Arc<Node>, surroundings: impl Fn() -> S) {
+    pub async fn run<S: Surroundings + Sync>(self, node: Node, surroundings: impl Fn() -> S) {
         let client = || self.client(&node, surroundings());
         let reporter = client();
         let reports = async {
@@ -77,7 +77,7 @@ impl MapsAndFlows {
     /// Returns the broken guarantee, or the work that has not ended.
     pub async fn check<S: Surroundings + Sync>(
         self,
-        node: Arc<Node>,
+        node: Node,
         surroundings: impl Fn() -> S,
     ) -> Result<usize, String> {
         let client = || self.client(&node, surroundings());
@@ -86,7 +86,7 @@ impl MapsAndFlows {
         self.tellers.clone().check(client()).await
     }
 
-    fn client<S>(&self, node: &Arc<Node>, surroundings: S) -> OnProcess<S> {
+    fn client<S>(&self, node: &Node, surroundings: S) -> OnProcess<S> {
         OnProcess { workload: self.clone(), node: node.clone(), surroundings }
     }
 }
@@ -100,7 +100,7 @@ impl fmt::Debug for MapsAndFlows {
 /// A client in a real process. Other processes fail at any time.
 struct OnProcess<S> {
     workload: MapsAndFlows,
-    node: Arc<Node>,
+    node: Node,
     surroundings: S,
 }
 

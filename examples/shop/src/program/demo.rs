@@ -6,7 +6,6 @@ use std::convert::Infallible;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs, io};
 
@@ -201,7 +200,7 @@ impl Demo<'_> {
             console: format!("http://{}/#token={}", place.admin, self.page_token),
             runs: place.runs.subscribe(),
         };
-        let nodes = nodes::route(self.places.iter().map(shown).collect(), Arc::new(client), site);
+        let nodes = nodes::route(self.places.iter().map(shown).collect(), client, site);
         let admin = &self.places[0].admin;
         let token = &self.token;
         let kill = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };

@@ -1,7 +1,6 @@
 //! Tells the page which nodes of the demo run, and where their consoles are.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, StatusCode};
@@ -34,7 +33,7 @@ impl ShownNode {
 }
 
 /// Returns the route that lists the nodes, for the page at `site`.
-pub(super) fn route(nodes: Vec<ShownNode>, client: Arc<Client>, site: SocketAddr) -> MethodRouter {
+pub(super) fn route(nodes: Vec<ShownNode>, client: Client, site: SocketAddr) -> MethodRouter {
     let hosts = [site.ip().to_string(), "localhost".to_owned()];
     get(move |request: HeaderMap| async move {
         // Another web site could point its own name at this machine, and then read the token.

@@ -68,7 +68,7 @@ pub(crate) async fn run(id: String, directory: PathBuf, seed: Option<String>) ->
     let config = NodeConfig::new("127.0.0.1:0").node_id(id.as_str()).data_dir(directory).secret(SECRET);
     // The first node knows no other address yet. Without any seed, it would bootstrap a cluster alone.
     let seed = seed.unwrap_or_else(|| "127.0.0.1:1".to_owned());
-    let node = Arc::new(Node::start(config.seeds([seed]).expected_size(NODES.into())).await?);
+    let node = Node::start(config.seeds([seed]).expected_size(NODES.into())).await?;
     println!("{}", node.address());
 
     node.ready().await?;
@@ -89,7 +89,7 @@ pub(crate) async fn run(id: String, directory: PathBuf, seed: Option<String>) ->
 }
 
 /// Makes one visit after another, and listens to the topic of each room meanwhile.
-async fn make_visits(node_id: String, node: Arc<Node>, rooms: Entities<Room>, counts: Arc<VisitCounts>) {
+async fn make_visits(node_id: String, node: Node, rooms: Entities<Room>, counts: Arc<VisitCounts>) {
     let mut ticks = interval(VISIT_PERIOD);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for number in 0..u64::MAX {

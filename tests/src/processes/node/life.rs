@@ -39,7 +39,7 @@ pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
         Some(program) => maps_and_flows.configure(options.config(), program),
         None => options.config(),
     };
-    let node = Arc::new(Node::start(config).await?);
+    let node = Node::start(config).await?;
     let handler = OrderHandler::open(options, node.clone(), maps_and_flows).await?;
     let ready = tokio::spawn(get_ready(node.clone(), handler.clone(), declare));
     let mut result = Ok(());
@@ -68,7 +68,7 @@ pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
     result
 }
 
-async fn get_ready(node: Arc<Node>, handler: Arc<OrderHandler>, declare: Declare) {
+async fn get_ready(node: Node, handler: Arc<OrderHandler>, declare: Declare) {
     let ready = async {
         node.ready().await?;
         handler.declare().await?;

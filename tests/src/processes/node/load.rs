@@ -37,7 +37,7 @@ pub(super) struct Load {
     /// The same objects, called through a cluster client instead of the node.
     from_outside: Arc<Objects>,
     _outside: casty::cluster::Client,
-    node: Arc<Node>,
+    node: Node,
     /// `None` unless the node has the option `--rollout`.
     maps_and_flows: Option<MapsAndFlows>,
     books: Books,
@@ -67,7 +67,7 @@ impl Load {
     /// Starts the entity types, but no clients.
     pub(super) async fn prepare(
         options: &Options,
-        node: &Arc<Node>,
+        node: &Node,
         maps_and_flows: &MapsAndFlows,
     ) -> Result<Self, BoxError> {
         let objects = Objects::start(node).await?;

@@ -29,7 +29,6 @@ pub use protocol::{Answer, Numbered, Order, ReplicaProgress, Said, Status};
 
 use std::ffi::OsString;
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use casty::base::BoxError;
 use casty::cluster::Node;
@@ -42,7 +41,7 @@ use self::roles::SideRole;
 pub(super) const VIOLATIONS: &str = "violations";
 
 /// Starts the entity types that a program has in addition to those of the harness.
-pub type Declare = fn(Arc<Node>) -> BoxFuture<'static, Result<(), BoxError>>;
+pub type Declare = fn(Node) -> BoxFuture<'static, Result<(), BoxError>>;
 
 /// Runs the node program with the arguments of a command line, the program's name first.
 pub fn main(arguments: impl IntoIterator<Item = OsString>, declare: Declare) -> ExitCode {

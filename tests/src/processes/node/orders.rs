@@ -20,7 +20,7 @@ const NO_WORKLOAD: &str = "CASTY_NO_WORKLOAD";
 
 /// Carries out orders.
 pub(super) struct OrderHandler {
-    node: Arc<Node>,
+    node: Node,
     probe: Arc<Probe>,
     echoes: AbortHandle,
     options: Options,
@@ -40,7 +40,7 @@ struct Types {
 impl OrderHandler {
     pub(super) async fn open(
         options: &Options,
-        node: Arc<Node>,
+        node: Node,
         maps_and_flows: MapsAndFlows,
     ) -> Result<Arc<Self>, BoxError> {
         let probe = Probe::bind(&options.address).await?;

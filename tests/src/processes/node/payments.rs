@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use casty::archive::{Archive, Point};
@@ -57,7 +56,7 @@ pub enum PaymentOrder {
 }
 
 pub(super) struct Payments {
-    node: Arc<Node>,
+    node: Node,
     payers: Entities<Payer>,
     mirror: Mirror,
     sink: FileSink,
@@ -69,7 +68,7 @@ impl Payments {
         config.archive(archive).provide(Provider::in_folder(outside)).split_above(TABLE_BYTES as u64)
     }
 
-    pub(super) async fn start(node: &Arc<Node>, outside: &Path) -> Result<Self, BoxError> {
+    pub(super) async fn start(node: &Node, outside: &Path) -> Result<Self, BoxError> {
         let payers = node.entities(PAYER).start().await?;
         let sink = FileSink::in_folder(outside);
         let mirror = node.mirror("payers", sink.clone()).add(lines()).start().await?;

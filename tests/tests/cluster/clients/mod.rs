@@ -2,6 +2,7 @@
 
 mod actors;
 mod calls;
+mod clones;
 mod connecting;
 mod crowds;
 mod deadly;

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use casty::prelude::*;
@@ -65,7 +64,7 @@ impl Competitor for MutualTls {
 #[derive(Clone)]
 struct RemoteEcho {
     actor: ActorRef<EchoActor>,
-    _node: Arc<Node>,
+    _node: Node,
 }
 
 impl RemoteEcho {
@@ -76,7 +75,7 @@ impl RemoteEcho {
         let byte = |at| u8::from_str_radix(&address[at..at + 2], 16).expect("each byte has two digits");
         let address: Vec<u8> = (0..address.len()).step_by(2).map(byte).collect();
         let actor = node.import(&address).expect("the other node has exported it");
-        Self { actor, _node: Arc::new(node) }
+        Self { actor, _node: node }
     }
 }
 
