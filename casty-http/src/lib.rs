@@ -30,6 +30,8 @@ mod pages {
     struct Metrics;
     #[doc = include_str!("../../docs/reference/older.md")]
     struct Older;
+    #[doc = include_str!("../../docs/reference/stored-in.md")]
+    struct StoredIn;
 }
 
 pub use admin::{Admin, Operator, Show, ShowError};
