@@ -16,6 +16,18 @@ pub fn unpack(name: &str, to: &Path) {
     io::copy(&mut GzDecoder::new(packed), &mut File::create(to).expect("a new file")).expect("the file is unpacked");
 }
 
+/// Unpacks all files below a folder into another one.
+pub fn unpack_folder(name: &str, to: &Path) {
+    fs::create_dir_all(to).expect("a new folder");
+    for entry in fs::read_dir(path(name)).expect("the folder is in the repository") {
+        let entry = entry.expect("the folder can be read").file_name().into_string().expect("the name is text");
+        match entry.strip_suffix(".gz") {
+            Some(file) => unpack(&format!("{name}/{file}"), &to.join(file)),
+            None => unpack_folder(&format!("{name}/{entry}"), &to.join(entry)),
+        }
+    }
+}
+
 /// Returns the content of a text file that is not packed.
 pub fn text(name: &str) -> String {
     fs::read_to_string(path(name)).expect("the file is in the repository")

@@ -9,6 +9,7 @@ mod handovers;
 mod hiccups;
 mod interruptions;
 mod names;
+mod open_work;
 mod overdue;
 mod runs;
 mod stage;
