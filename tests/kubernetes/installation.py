@@ -139,6 +139,10 @@ class Installation:
     def ready_pods(self) -> set[str]:
         return {name for name, pod in self.pods().items() if is_ready(pod)}
 
+    def wait_for_pods(self, count: int) -> None:
+        """Waits until exactly this many pods exist, even if some are pending."""
+        wait_until(f"there are {count} pods", lambda: len(self.pods()) == count)
+
     def wait_for_nodes(self, count: int) -> None:
         """Waits until exactly this many pods exist and are ready, and casty agrees."""
         names = {f"shop-{number}" for number in range(count)}

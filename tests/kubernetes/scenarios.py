@@ -123,11 +123,11 @@ def scaling(shop: Installation) -> Load:
         assert shop.replicas() == 5
         # There are five machines, so these pods stay pending.
         shop.run(f"{SCALE} 8")
-        wait_until("there are eight pods", lambda: len(shop.pods()) == 8)
+        shop.wait_for_pods(8)
         shop.rejects(f"{SCALE} 5", "several nodes")
         for count in [7, 6, 5]:
             shop.run(f"{SCALE} {count}")
-            wait_until("the pending pod is gone", lambda count=count: len(shop.pods()) == count)
+            shop.wait_for_pods(count)
         shop.wait_for_nodes(5)
         load.wait_for_round()
 
