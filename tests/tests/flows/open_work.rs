@@ -86,7 +86,7 @@ impl Fixture {
         node
     }
 
-    /// Checks all that the release has stored. Each account has its number and `cents`.
+    /// Checks everything that the release has stored. Each account has its number and `cents`.
     async fn check(&self, node: &Node, cents: u64) {
         let accounts = node.entities::<Account>("account").start().await.unwrap();
         for number in 0..ACCOUNTS {
@@ -105,7 +105,8 @@ impl Fixture {
 
         // Level 1 has no keys for calls.
         if self.level >= 2 {
-            let (written, found) = (text(&self.path("keys.txt")), self.outside.lines());
+            let written = text(&self.path("keys.txt"));
+            let found = self.outside.lines();
             let repeated = written.lines().filter(|line| !GIVEN_UP.iter().any(|call| line.starts_with(call)));
             assert_eq!(found.lines().collect::<Vec<_>>(), repeated.collect::<Vec<_>>(), "{}", self.commit);
         }
@@ -179,7 +180,8 @@ impl Fixture {
 
     /// Waits until an entity has these notes.
     async fn expect(&self, id: &str, notes: &[&str], read: impl AsyncFn() -> Result<Vec<String>, AskError>) {
-        let (begun, mut looks) = (Instant::now(), interval(Duration::from_millis(20)));
+        let begun = Instant::now();
+        let mut looks = interval(Duration::from_millis(20));
         loop {
             looks.tick().await;
             let found = read().await;
@@ -207,7 +209,8 @@ async fn the_killed_nodes_of_each_release_continue_their_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_backup_of_each_release_continues_its_work() {
     for fixture in Fixture::from_level(0) {
-        let (backup, into) = (fixture.unpacked("backup"), TempDir::new().unwrap());
+        let backup = fixture.unpacked("backup");
+        let into = TempDir::new().unwrap();
         let recovery = recover([backup.path().to_owned()], into.path()).await.unwrap();
 
         let node = fixture.start_alone(recovery.node.as_str(), &into).await;
@@ -218,7 +221,8 @@ async fn the_backup_of_each_release_continues_its_work() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_archive_of_each_release_continues_its_work() {
     for fixture in Fixture::from_level(3) {
-        let (archive, into) = (fixture.unpacked("archive"), TempDir::new().unwrap());
+        let archive = fixture.unpacked("archive");
+        let into = TempDir::new().unwrap();
         Recover::from_archive(Archive::new(archive.path()), At::Latest, into.path()).node_id("first").await.unwrap();
 
         let node = fixture.start_alone("first", &into).await;
